@@ -9,7 +9,6 @@ mod fairness;
 mod join;
 mod member;
 mod memory;
-mod options;
 mod throttle;
 
 use alloc::collections::BTreeMap;
@@ -23,6 +22,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{Millis, Sid};
+use crate::knob::Knobs;
 use crate::mutant::Mutants;
 pub use auth::{Auth, DigestAlgorithm, QuorumSaslConfig};
 pub use bounds::RequestBounds;
@@ -32,9 +32,8 @@ pub use fairness::{Fairness, RateLimit, RateScope, RateUnit};
 #[doc(hidden)]
 pub use join::{JoinOptions, MAX_SIZE, MemberList, SizeSource};
 pub use member::{LineError, MAX_ADDRESSES, MAX_MEMBERS, PeerAddress};
-pub use memory::MemoryBudget;
 pub(crate) use memory::to_size;
-pub use options::{BudgetError, PeerOptions};
+pub use memory::{BudgetError, MemoryBudget};
 pub use throttle::RequestThrottle;
 
 /// Whether a member votes.
@@ -191,8 +190,10 @@ pub struct Timing {
     pub container_max_per_minute: u32,
     /// The longest time in ms for which client connections are held through a leader change; 0 turns seamless failover
     /// off (`quorate.failoverHold`).
-    #[serde(default)]
     pub failover_hold_ms: Millis,
+    /// The time in ms after which a silent leader is replaced, if a quorum agrees (`quorate.leaderTimeout`). With 0, or
+    /// without seamless failover, only `syncLimit` ends a leadership.
+    pub leader_timeout_ms: Millis,
 }
 
 impl Default for Timing {
@@ -214,6 +215,7 @@ impl Default for Timing {
             container_never_used_ms: 0,
             container_max_per_minute: 10_000,
             failover_hold_ms: 2000,
+            leader_timeout_ms: 500,
         }
     }
 }
@@ -295,13 +297,10 @@ pub struct Limits {
     /// The settings of the request throttler.
     pub requests: RequestThrottle,
     /// The limits on the shape of a single request.
-    #[serde(default)]
     pub bounds: RequestBounds,
     /// How the server shares its time and its buffers among clients.
-    #[serde(default)]
     pub fairness: Fairness,
     /// The memory that the tree may take.
-    #[serde(default)]
     pub memory: MemoryBudget,
 }
 
@@ -386,7 +385,7 @@ pub struct Storage {
     pub snap_size_bytes: u64,
     /// The number of bytes to preallocate in a log file; 0 disables preallocation.
     pub prealloc_bytes: u64,
-    /// Whether the log is fsynced. `forceSync=no` is unsafe and exists only for compatibility.
+    /// Whether the log is fsynced. ZooKeeper's `forceSync=no` is unsafe.
     pub force_sync: bool,
     /// The size in bytes above which a new log file is started; 0 means unlimited.
     pub log_size_limit: u64,
@@ -408,6 +407,12 @@ pub struct Storage {
     pub snapshot_size_factor_permille: i64,
     /// The size in bytes of one bulk read or write.
     pub chunk_bytes: usize,
+    /// The time in ms between two checks that the data files are still there. With 0, the server neither checks nor
+    /// repairs them, and stops when a write finds one missing.
+    pub file_check_interval_ms: Millis,
+    /// The time in ms between two passes that read the data files to find corruption (`quorate.scrubInterval`). With
+    /// 0, only [`AdminCommand::Scrub`](crate::event::AdminCommand::Scrub) starts one.
+    pub scrub_interval_ms: Millis,
 }
 
 impl Default for Storage {
@@ -429,6 +434,8 @@ impl Default for Storage {
             observer_sync: true,
             snapshot_size_factor_permille: 330,
             chunk_bytes: 1 << 20,
+            file_check_interval_ms: 5000,
+            scrub_interval_ms: 3_600_000,
         }
     }
 }
@@ -458,24 +465,24 @@ pub struct Features {
     /// The authentication and authorisation settings.
     pub auth: Auth,
     /// Whether dynamic reconfiguration is enabled (`reconfigEnabled`).
-    #[serde(default)]
     pub reconfig: bool,
     /// Whether an ensemble may have a single voter (`standaloneEnabled=false`).
-    #[serde(default)]
     pub lone_voter: bool,
     /// Whether ClickHouse is offered the write operations of Keeper's dialect (`quorate.keeper.writes`).
-    #[serde(default)]
     pub keeper_writes: bool,
     /// Whether a member may have several addresses (`multiAddress.enabled`).
-    #[serde(default)]
     pub multi_address: bool,
     /// Whether the driver stops waiting for a member's silent addresses once another one has refused the connection
     /// (`multiAddress.reachabilityCheckEnabled`).
-    #[serde(default)]
     pub reachability_check: bool,
     /// How long the driver still waits for those addresses, in ms (`multiAddress.reachabilityCheckTimeoutMs`).
-    #[serde(default)]
     pub reachability_check_ms: Millis,
+    /// Whether clients may speak ClickHouse Keeper's dialect (`quorate.keeper.enabled`).
+    pub keeper_dialect: bool,
+    /// Whether a leader transfers leadership before its slow disk stops the ensemble (`quorate.transferOnSlowDisk`).
+    pub transfers_on_slow_disk: bool,
+    /// The error with which a leader refuses a write over the memory budget (`quorate.memory.budgetError`).
+    pub budget_error: BudgetError,
 }
 
 impl Default for Features {
@@ -497,6 +504,9 @@ impl Default for Features {
             multi_address: false,
             reachability_check: true,
             reachability_check_ms: 1000,
+            keeper_dialect: true,
+            transfers_on_slow_disk: true,
+            budget_error: BudgetError::default(),
         }
     }
 }
@@ -533,8 +543,8 @@ impl Features {
     }
 }
 
-/// The complete startup configuration of a `Peer`.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+/// The complete startup configuration of a `Peer`. The defaults are those of `quorate serve`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PeerConfig {
     /// The id of this server; 1 for a standalone server.
     pub sid: Sid,
@@ -553,15 +563,19 @@ pub struct PeerConfig {
     pub features: Features,
     /// The port on which followers act as observer masters, and to which observers connect (`observerMasterPort`). If
     /// `None`, observers connect to the leader.
-    #[serde(default)]
     pub observer_port: Option<u16>,
     /// A proposed but uncommitted configuration that a ZooKeeper server left in `zoo.cfg.dynamic.next` before this
     /// server replaced it.
-    #[serde(skip)]
     pub proposed: Option<Arc<Configuration>>,
     /// The settings for SASL authentication between servers. If `None`, it is disabled and authentication packets from
     /// peers are not understood.
     pub quorum_logins: Option<QuorumSaslConfig>,
+    /// How this server manages its own membership (`quorate.join`). It needs `reconfig` and `lone_voter`, and an
+    /// `ensemble` with this server's addresses.
+    #[doc(hidden)]
+    pub join: Option<JoinOptions>,
+    /// The poor choices that this server makes on purpose. They are for tests.
+    pub knobs: Knobs,
     /// The seed for hash keys, random delays and other random choices.
     pub seed: u64,
     /// Whether to report every step of every transaction as an event. The simulator's checks need these events; a real
@@ -577,4 +591,28 @@ pub struct PeerConfig {
     /// The planted bug to enable in test builds.
     #[doc(hidden)]
     pub mutants: Mutants,
+}
+
+impl Default for PeerConfig {
+    fn default() -> Self {
+        Self {
+            sid: Sid::default(),
+            ensemble: None,
+            kind: MemberKind::default(),
+            timing: Timing::default(),
+            limits: Limits::default(),
+            storage: Storage::default(),
+            features: Features::default(),
+            observer_port: None,
+            proposed: None,
+            quorum_logins: None,
+            join: None,
+            knobs: Knobs::default(),
+            seed: 0,
+            trace: false,
+            audit: false,
+            slow_request_ms: 1000,
+            mutants: Mutants::default(),
+        }
+    }
 }

@@ -153,27 +153,23 @@ impl core::error::Error for DiskError {}
 pub enum CloseReason {
     /// The connection ended normally: a closeSession or four-letter word was answered, or the role changed.
     Done,
-    /// The remote side violated the protocol. The text names the rule.
-    Misbehaved(#[serde(deserialize_with = "deserialize_static_str")] Text),
+    /// The remote side violated the protocol.
+    Misbehaved(ProtocolError),
     /// The remote side sent bytes that cannot be decoded.
     Undecodable(DecodeError),
     /// The remote side was silent for too long.
-    Timeout(#[serde(deserialize_with = "deserialize_static_str")] Text),
+    Timeout(Timeout),
     /// This server refuses to serve the connection (no leader, wrong role, too many connections, or the client's zxid
     /// is ahead).
     Refused(#[serde(deserialize_with = "deserialize_static_str")] Text),
     /// A configured limit was exceeded.
     Limit {
-        /// The configuration key that sets the limit.
-        #[serde(deserialize_with = "deserialize_static_str")]
-        key: Text,
+        /// Which limit that is.
+        kind: LimitKind,
         /// The configured limit.
         limit: usize,
         /// The value that exceeded the limit.
         asked: usize,
-        /// A description of what is counted, such as "connections from this address".
-        #[serde(deserialize_with = "deserialize_static_str")]
-        what: Text,
     },
     /// A newer connection replaced this one.
     Replaced,
@@ -181,6 +177,16 @@ pub enum CloseReason {
     TooSlow,
     /// A client connection could not be kept through a leader change.
     Failover(Fallback),
+}
+
+impl CloseReason {
+    pub(crate) const fn misbehaved(rule: Text) -> Self {
+        Self::Misbehaved(ProtocolError::Other(rule))
+    }
+
+    pub(crate) const fn timeout(what: Text) -> Self {
+        Self::Timeout(Timeout::Other(what))
+    }
 }
 
 impl fmt::Display for CloseReason {
@@ -191,12 +197,95 @@ impl fmt::Display for CloseReason {
             Self::Undecodable(e) => write!(f, "malformed message: {e}"),
             Self::Timeout(what) => write!(f, "timeout: {what}"),
             Self::Refused(what) => write!(f, "refused: {what}"),
-            Self::Limit { key, limit, asked, what } => {
+            Self::Limit { kind, limit, asked } => {
+                let (key, what) = kind.key_and_unit();
                 write!(f, "refused: {asked} {what} exceeds the limit {key}={limit}")
             }
             Self::Failover(reason) => write!(f, "not kept through a leader change: {}", reason.name()),
             Self::Replaced => f.write_str("replaced by a newer connection"),
             Self::TooSlow => f.write_str("receiver too slow: its send queue exceeded the limit"),
+        }
+    }
+}
+
+/// How the remote side violated the protocol.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum ProtocolError {
+    /// A leader that is not established has met a voter with a newer history.
+    NewerHistory,
+    /// A learner has accepted a later epoch than its leader's.
+    StaleEpoch,
+    /// An election notification is too short or too long.
+    NotificationLength,
+    /// The other server claims this server's id.
+    DuplicateId,
+    /// An error on which no program acts. The text is for people.
+    Other(#[serde(deserialize_with = "deserialize_static_str")] Text),
+}
+
+impl fmt::Display for ProtocolError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NewerHistory => "the learner has a newer history than the leader",
+            Self::StaleEpoch => "the leader's epoch is older than this server's accepted epoch",
+            Self::NotificationLength => "invalid length of an election notification",
+            Self::DuplicateId => "another server has the same id as this server; check the myid files",
+            Self::Other(rule) => rule,
+        })
+    }
+}
+
+/// What did not happen in time.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Timeout {
+    /// A synced learner has received nothing from its leader for `syncLimit` ticks.
+    SilentLeader,
+    /// A leader has received nothing from a learner for `syncLimit` or `initLimit` ticks.
+    SilentLearner,
+    /// A leader steps down because it hears no quorum, and this learner is among the silent ones.
+    SilentQuorum,
+    /// A timeout on which no program acts. The text is for people.
+    Other(#[serde(deserialize_with = "deserialize_static_str")] Text),
+}
+
+impl fmt::Display for Timeout {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::SilentLeader => "received nothing from the leader within syncLimit",
+            Self::SilentLearner => "the learner has been silent for too long",
+            Self::SilentQuorum => "no quorum has answered within quorate.leaderTimeout",
+            Self::Other(what) => what,
+        })
+    }
+}
+
+/// A limit at which a server closes a client's connection.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum LimitKind {
+    /// The number of client connections.
+    Connections,
+    /// The number of client connections from one address.
+    ConnectionsPerAddress,
+    /// The length of a request.
+    Request,
+    /// The length of a request in ClickHouse Keeper's dialect.
+    KeeperRequest,
+    /// The memory of the watches of all clients.
+    WatchBytes,
+}
+
+impl LimitKind {
+    /// Returns the setting that holds the limit, and what it counts.
+    const fn key_and_unit(self) -> (Text, Text) {
+        match self {
+            Self::Connections => ("maxCnxns", "client connections"),
+            Self::ConnectionsPerAddress => ("maxClientCnxns", "connections from this address"),
+            Self::Request => ("jute.maxbuffer", "bytes in one request"),
+            Self::KeeperRequest => ("/keeper/max_request_size", "bytes in one request of Keeper's dialect"),
+            Self::WatchBytes => ("quorate.fairness.maxWatchBytes", "bytes of watches of all clients"),
         }
     }
 }

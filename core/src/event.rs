@@ -1,6 +1,5 @@
 //! The inputs of a `Peer`, the actions and events that it produces, and the buffer that passes them to the driver.
 
-mod cause;
 mod join;
 mod outbox;
 
@@ -18,9 +17,7 @@ use crate::error::{CloseReason, DiskError, ErrorCode};
 use crate::failover::Fallback;
 use crate::ids::{DiskOpId, Epoch, LinkId, Millis, Position, SessionId, Sid, Zxid};
 use crate::knob::Knob;
-use crate::message::Framed;
 use crate::sasl;
-pub use cause::CloseCause;
 pub use join::JoinEvent;
 pub use outbox::Outbox;
 
@@ -56,7 +53,7 @@ pub enum Input<'a> {
     },
     /// An operator has issued a command.
     Admin(AdminCommand),
-    /// The driver's response to an [`Event::Login`] authentication step.
+    /// The driver's response to an [`Action::Login`].
     Login {
         /// The connection that is being authenticated.
         link: LinkId,
@@ -85,14 +82,6 @@ pub enum LinkEvent<'a> {
     },
     /// Bytes have arrived. They need not start or end at a message boundary.
     Bytes(&'a [u8]),
-    /// The same as `Bytes`, for drivers of released versions that pass decoded messages too.
-    #[doc(hidden)]
-    Messages {
-        /// The received bytes, as in `Bytes`.
-        bytes: &'a [u8],
-        /// Ignored.
-        messages: &'a [Framed],
-    },
     /// The connection was closed or could not be established. This is the last event of any connection that the core
     /// did not close itself.
     Closed,
@@ -216,9 +205,10 @@ pub enum DiskOp {
     Unlink(FileName),
     /// Makes creations, renames and unlinks in this directory durable.
     FsyncDir(Dir),
-    /// Reads a range given as offset and length. The result is shorter only at the end of the file. With a length of
-    /// 0, it asks the driver to forget what it has cached of the file, so that the next reads come from the disk.
+    /// Reads a range given as offset and length. The result is shorter only at the end of the file.
     ReadRange(FileName, u64, u64),
+    /// Forgets what is cached of a file, so that the next reads come from the disk.
+    Evict(FileName),
     /// Lists the files of a directory with their lengths. A missing directory is created.
     List(Dir),
     /// Durably preserves a file under the same name in `quorate-kept/<set>`, next to the file's directory. The original
@@ -242,7 +232,7 @@ impl DiskOp {
     /// later ones.
     #[must_use]
     pub const fn is_urgent(&self, failed: bool) -> bool {
-        failed || matches!(self, Self::Fsync(_) | Self::ReadRange(..))
+        failed || matches!(self, Self::Fsync(_) | Self::ReadRange(..) | Self::Evict(_))
     }
 }
 
@@ -273,6 +263,15 @@ pub enum Action {
     Listen(Port),
     /// Stop accepting connections on this port. Existing connections stay open.
     Unlisten(Port),
+    /// Use new addresses for this port, which the active configuration has assigned. If the port is open, bind it
+    /// again. Existing connections stay open.
+    Rebind {
+        /// The port whose address has changed.
+        port: Port,
+        /// The new `host:port`, or several separated by `|`. For the client port, a leading `;` means the TLS port, as
+        /// in a server line, and an empty address closes the port.
+        address: Arc<str>,
+    },
     /// Open a connection, and report `LinkEvent::Opened` or `Closed`. The driver looks the host name up again for every
     /// attempt, and uses its last addresses while that fails.
     Connect {
@@ -320,6 +319,9 @@ pub enum Action {
         /// The four-letter word.
         word: [u8; 4],
     },
+    /// Perform a step of SASL authentication, which needs credentials, and report its result in an [`Input::Login`],
+    /// immediately or later.
+    Login(sasl::Step),
     /// Report an event to logs, metrics, simulator checks and diagrams.
     Event(Event),
     /// Stop the server, after a clean shutdown or a fatal error. No input is handled afterwards.
@@ -429,20 +431,8 @@ pub struct AuditEntry {
 
 /// An event in the core. Drivers log and count events, and the simulator checks them and shows them in diagrams.
 #[derive(Clone, PartialEq, Debug)]
+#[non_exhaustive]
 pub enum Event {
-    // The first two variants are requests to the driver, and occur only if authentication or reconfiguration is
-    // enabled. They are events instead of actions so that drivers which support neither feature still compile.
-    /// A SASL authentication step needs credentials. The driver responds with an `Input::Login`, immediately or later.
-    Login(sasl::Step),
-    /// The active configuration assigns a new address to this port. If the port is open, the driver rebinds it.
-    /// Existing connections stay open.
-    PortMoves {
-        /// The port whose address has changed.
-        port: Port,
-        /// The new `host:port`, or several separated by `|`. For the client port, a leading `;` means the TLS port, as
-        /// in a server line, and an empty address closes the port.
-        address: Arc<str>,
-    },
     /// The server has finished recovering its state from disk.
     Recovered {
         /// The newest zxid in the log and the snapshots.

@@ -24,6 +24,9 @@ use serde::{Deserialize, Serialize};
 pub use crate::config::MAX_SIZE;
 use crate::config::{Ensemble, Member};
 use crate::ids::Sid;
+pub use advice::Advice;
+pub use resize::{founds_again, is_restored};
+pub use start::stored_elsewhere;
 
 /// The only server that founds an ensemble, so that servers which read different sizes cannot found two.
 pub(crate) const FOUNDER: Sid = Sid(1);

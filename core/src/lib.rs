@@ -45,7 +45,8 @@ mod address;
 #[doc(hidden)]
 pub mod backup;
 mod cache;
-mod checksums;
+#[doc(hidden)]
+pub mod checksums;
 pub mod client;
 pub mod config;
 #[doc(hidden)]
@@ -62,8 +63,6 @@ mod hash;
 #[doc(hidden)]
 pub mod histogram;
 pub mod ids;
-#[doc(hidden)]
-pub mod internal;
 mod invariant;
 #[doc(hidden)]
 pub mod join;
@@ -79,7 +78,8 @@ pub mod memory;
 pub mod message;
 #[doc(hidden)]
 pub mod mutant;
-mod names;
+#[doc(hidden)]
+pub mod names;
 #[doc(hidden)]
 pub mod peer;
 #[doc(hidden)]
@@ -101,7 +101,7 @@ pub mod wire;
 #[doc(hidden)]
 pub mod zab;
 
-pub use config::{BudgetError, Configuration, Ensemble, Member, MemberKind, PeerConfig, PeerOptions};
+pub use config::{BudgetError, Configuration, Ensemble, Member, MemberKind, PeerConfig};
 pub use error::{CloseReason, DiskError, ErrorCode};
 pub use event::{
     Action, AdminCommand, Dir, DiskOp, DiskReply, Event, FileName, Halt, Input, Lane, LinkEvent, Outbox, Payload, Port,

@@ -59,7 +59,7 @@ impl Machine for Peer {
         true
     }
     fn holds_only_copy(&self) -> bool {
-        self.disk().needs_repair()
+        self.needs_repair()
     }
     fn members(&self) -> &[Member] {
         self.config().ensemble.as_ref().map_or(&[], |ensemble| &ensemble.members)

@@ -88,7 +88,7 @@ impl MemoryDisk {
             DiskOp::Unlink(name) => {
                 self.files.remove(name).ok_or(DiskError::NotFound)?;
             }
-            DiskOp::Fsync(name) => {
+            DiskOp::Fsync(name) | DiskOp::Evict(name) => {
                 self.file(name)?;
             }
             DiskOp::FsyncDir(_) => {}

@@ -178,7 +178,7 @@ impl QuorumAuth {
             // Hold back the handshake too, because the peer would take silence after it to mean that this server does
             // not authenticate.
             let step = Step { link, side, nonce, before: None, token: token.clone() };
-            ctx.out.push(Action::Event(Event::Login(step)));
+            ctx.out.push(Action::Login(step));
         } else if !accepted {
             send_packet(link, &mut unsaid, QuorumAuthPacket { status: Status::InProgress, token: &[] }, ctx);
         }
@@ -190,14 +190,14 @@ impl QuorumAuth {
     /// Handles an event on a link for which [`QuorumAuth::holds`] returns true.
     pub fn on_link(&mut self, id: LinkId, event: &LinkEvent<'_>, ctx: &mut Ctx<'_>) {
         match event {
-            LinkEvent::Bytes(bytes) | LinkEvent::Messages { bytes, .. } => {
+            LinkEvent::Bytes(bytes) => {
                 let Some(link) = self.links.get_mut(&id) else { return };
                 link.held.extend_from_slice(bytes);
                 self.read(id, ctx);
                 if self.links.get(&id).is_some_and(|link| link.held.len() > BUFFER_MAX) {
                     self.drop_link(
                         id,
-                        CloseReason::Misbehaved("the peer sent too much data during authentication"),
+                        CloseReason::misbehaved("the peer sent too much data during authentication"),
                         ctx,
                     );
                 }
@@ -280,7 +280,7 @@ impl QuorumAuth {
         let before = response.take();
         let step = Step { link: id, side: link.side, nonce: link.nonce, before, token: token.clone() };
         link.stage = Stage::Asked { token };
-        ctx.out.push(Action::Event(Event::Login(step)));
+        ctx.out.push(Action::Login(step));
     }
 
     /// Continues the exchange with the driver's result for the last token.
@@ -381,7 +381,7 @@ impl QuorumAuth {
                 Some(Stage::First) if !self.rules.server_requires => self.on_unauthenticated(id, "", ctx),
                 _ => self.drop_link(
                     id,
-                    CloseReason::Timeout("authentication between servers did not complete in time"),
+                    CloseReason::timeout("authentication between servers did not complete in time"),
                     ctx,
                 ),
             }

@@ -50,7 +50,7 @@ fuzz_target!(|bytes: &[u8]| {
             let steps: Vec<Step> = out
                 .actions()
                 .iter()
-                .filter_map(|a| if let Action::Event(Event::Login(step)) = a { Some(step.clone()) } else { None })
+                .filter_map(|a| if let Action::Login(step) = a { Some(step.clone()) } else { None })
                 .collect();
             out.clear();
             for step in steps {

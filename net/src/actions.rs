@@ -6,11 +6,13 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use mio::net::TcpStream;
+use quorate_core::checksums::Checksums;
 use quorate_core::config::MAX_ADDRESSES;
 use quorate_core::error::CloseReason;
+use quorate_core::error::Timeout;
 use quorate_core::event::{Action, Event, LinkEvent, Payload, Port};
 use quorate_core::ids::{LinkId, Millis, Now};
-use quorate_core::internal::{Checksums, Resolved};
+use quorate_core::names::Resolved;
 use socket2::SockRef;
 use tracing::{debug, info, warn};
 
@@ -71,7 +73,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
                         io.timers.cancel(Timer::Bind(key));
                     }
                 }
-                Action::Event(Event::PortMoves { port, address }) => moves.push((*port, address.clone())),
+                Action::Rebind { port, address } => moves.push((*port, address.clone())),
                 Action::FourLetter { link, word } => {
                     let client = io.links.remote(*link);
                     if let Some(source) = host.four_letter_stream(now, machine, client, *word) {
@@ -83,7 +85,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
                     }
                     io.close(*link, &CloseReason::Done, now.mono_ms);
                 }
-                Action::Event(Event::Login(step)) => {
+                Action::Login(step) => {
                     io.deferred.extend(host.login(step).map(|answer| DeferredInput::Login(step.link, answer)));
                 }
                 Action::Event(event) => {
@@ -692,7 +694,11 @@ impl Io {
     /// Handles the timer of a link. Returns true if the link's handshake has timed out.
     pub(crate) fn link_timer(&mut self, id: LinkId, now: Millis) -> bool {
         if self.links.races.is_overdue(id, now) {
-            self.close(id, &CloseReason::Timeout("one address refused the connection, and the others are silent"), now);
+            self.close(
+                id,
+                &CloseReason::Timeout(Timeout::Other("one address refused the connection, and the others are silent")),
+                now,
+            );
             self.deferred.push_back(DeferredInput::Closed(id));
             return false;
         }

@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind, Write};
 use std::mem;
 
-use quorate_core::internal::Checksums;
+use quorate_core::checksums::Checksums;
 
 use crate::outqueue::{BufferPool, OutQueue};
 

@@ -11,7 +11,7 @@ use dns_lookup::{AddrInfoHints, LookupErrorKind, SockType};
 use mio::Waker;
 use quorate_core::config::Member;
 use quorate_core::ids::{LinkId, Millis};
-use quorate_core::internal::{self, NameAction, Names, Resolved};
+use quorate_core::names::{self, NameAction, Names, Resolved};
 use tracing::{info, warn};
 
 use crate::table::Links;
@@ -26,7 +26,7 @@ pub(crate) enum Requester {
 
 /// The addresses of a name, in the order in which to try them.
 pub(crate) type Addresses = Resolved<Vec<SocketAddr>>;
-type Lookup = internal::Lookup<Vec<SocketAddr>>;
+type Lookup = names::Lookup<Vec<SocketAddr>>;
 
 /// Looks each host name up on its own thread, so that a slow lookup does not delay the others.
 #[derive(Debug)]

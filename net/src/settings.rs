@@ -133,7 +133,7 @@ impl Ports {
             Port::Quorum => self.quorum.as_ref(),
         }
     }
-    /// Replaces the addresses of a port with those of an [`Event::PortMoves`](quorate_core::event::Event::PortMoves).
+    /// Replaces the addresses of a port with those of an [`Action::Rebind`](quorate_core::Action::Rebind).
     pub(crate) fn move_to(&mut self, port: Port, addresses: &str) {
         let (first, alternates) = match port {
             Port::Client => {

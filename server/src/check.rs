@@ -11,7 +11,7 @@ use quorate_config::launch::Launch;
 use quorate_config::logins::Logins;
 use quorate_core::config::{Ensemble, RateLimit};
 use quorate_core::ids::Millis;
-use quorate_core::internal::stored_elsewhere;
+use quorate_core::join::stored_elsewhere;
 use quorate_support::exit::Exit;
 use quorate_support::output::print;
 use quorate_support::text::name;
@@ -101,7 +101,7 @@ fn report(config: &ServerConfig, now: Millis) -> (String, Exit) {
 /// Explains why a server with `--join` would not continue with the members in its data directory, if it would not.
 fn refused_members(config: &ServerConfig, stored: Option<&Ensemble>) -> Option<String> {
     // Server lines may be newer than what an earlier run with `--join` has stored.
-    let join = config.peer_options().join.filter(|_| config.peer.ensemble.iter().all(|e| e.voters().count() == 0))?;
+    let join = config.peer.join.clone().filter(|_| config.peer.ensemble.iter().all(|e| e.voters().count() == 0))?;
     Some(stored_elsewhere(&join, stored?)?.to_string())
 }
 

@@ -125,7 +125,7 @@ pub(crate) fn assemble<M: Machine, H: Host<M>>(
     wrap_machine: impl FnOnce(Recorded) -> M,
     wrap_host: impl FnOnce(ServerHost) -> H,
 ) -> io::Result<Assembled<M, H>> {
-    let (peer_config, options) = (config.peer.clone(), config.peer_options());
+    let peer_config = config.peer.clone();
     let record = config.record.clone().map(|file| RecordTo { file, size: config.record_mib << 20 });
     let (listeners, queries) = http::open(&config)?;
     let audit = config.peer.audit;
@@ -149,7 +149,7 @@ pub(crate) fn assemble<M: Machine, H: Host<M>>(
         let (sender, queries) = std::sync::mpsc::channel();
         (host.sending(quorate_daemon::kerberos::queue::GssapiQueue::new(&config, sender)), queries)
     };
-    let machine = |now| Recorded::with_options(peer_config, options, now, record.as_ref()).map(wrap_machine);
+    let machine = |now| Recorded::new(peer_config, now, record.as_ref()).map(wrap_machine);
     let driver = Driver::new(machine, wrap_host(host), settings)?;
     #[cfg(feature = "kerberos")]
     quorate_daemon::kerberos::worker::start(&config.logins, gssapi_requests, driver.remote())?;

@@ -95,9 +95,7 @@ fn try_serve(options: &Serve, overrides: &[Override]) -> Result<Exit, Exit> {
     if let Some(file) = &options.record {
         config.record = Some(file.clone());
         config.record_mib = options.record_size.map_or(config.record_mib, u64::from);
-        if let Some(warning) =
-            memory::internal::recording_warning(&config).filter(|text| !config.warnings.contains(text))
-        {
+        if let Some(warning) = memory::recording_warning(&config).filter(|text| !config.warnings.contains(text)) {
             tracing::warn!("{warning}");
         }
     }

@@ -434,10 +434,8 @@ impl SimDisk {
                     }
                 }
             }
-            DiskOp::ReadRange(name, 0, 0) if self.hides_rot => {
-                self.file(name)?.evict();
-                return Ok(DiskReply::Data(Bytes::new()));
-            }
+            DiskOp::Evict(name) if self.hides_rot => self.file(name)?.evict(),
+            DiskOp::Evict(name) => _ = self.file(name)?,
             DiskOp::ReadRange(name, at, length) => {
                 let file = self.file(name)?;
                 let start = (*at as usize).min(file.cache.len());

@@ -598,7 +598,7 @@ impl<'a> World<'a> {
         match action {
             Action::Listen(port) => self.nodes[n].listen(*port, true),
             Action::Unlisten(port) => self.nodes[n].listen(*port, false),
-            Action::Event(Event::PortMoves { port, address }) => self.nodes[n].bind(*port, address),
+            Action::Rebind { port, address } => self.nodes[n].bind(*port, address),
             Action::Connect { link, port, address } => {
                 digest.number(link.0);
                 self.dial(n, *link, *port, address);
@@ -630,7 +630,7 @@ impl<'a> World<'a> {
                 digest.number(ticket.0 ^ 2);
                 self.queue_disk(n, *lane, *ticket, op.clone());
             }
-            Action::Event(Event::Login(step)) => self.start_auth_step(n, step),
+            Action::Login(step) => self.start_auth_step(n, step),
             Action::Event(event) => self.event(n, event),
             Action::Halt(halt) => self.stop_and_restart(n, Down::Halt(halt)),
         }

@@ -28,11 +28,13 @@ mod time;
 
 pub use catalog::{Catalog, Chain, File, Point, Retention, Segment, Snapshot};
 pub use contents::Contents;
+pub use contents::with_unlisted_files;
 pub use copier::{Copier, Mismatch};
 pub use destination::{check_usable, locked_error};
 pub use feed::{Frame, Status};
 pub use inspection::{Findings, Inspection};
 pub use job::{Download, Event, Failure, Job, Request, SnapshotRequest, Summary};
+pub use kinship::{Kinship, kinship};
 pub use maintenance::{Pruned, Repaired, prune, repair};
 pub use manifest::{FORMAT, MANIFEST};
 pub use name::{LOCK, PART};

@@ -80,7 +80,7 @@ pub struct Auth {
     /// Whether a provider for the `sasl` scheme is configured.
     pub sasl: bool,
     /// Whether clients can authenticate with SASL, in which case the driver must respond to
-    /// [`Event::Login`](crate::event::Event::Login). Without a `sasl` provider, the resulting identities grant nothing.
+    /// [`Action::Login`](crate::event::Action::Login). Without a `sasl` provider, the resulting identities grant nothing.
     pub sasl_logins: bool,
     /// Whether a connection stays open after failed SASL authentication (`allowSaslFailedClients`).
     pub sasl_may_fail: bool,

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::config::Limits;
+use crate::error::ErrorCode;
 
 /// The send queue of one learner may take 1/N of the memory limit.
 const LEARNER_QUEUE_DIVISOR: u64 = 16;
@@ -29,7 +30,8 @@ impl MemoryBudget {
 
 impl Limits {
     /// Sets the budget and a known memory limit, and fits the buffers for replication to them.
-    pub(crate) fn set_memory(&mut self, memory: &MemoryBudget) {
+    #[doc(hidden)]
+    pub fn set_memory(&mut self, memory: &MemoryBudget) {
         let (share, most) = (|divisor: u64| to_size(memory.process_bytes / divisor), Self::default());
         // A few of the largest transactions must fit, or a healthy learner would be disconnected as too slow.
         let needed = (self.frame_max + self.frame_extra).saturating_mul(4);
@@ -42,4 +44,24 @@ impl Limits {
 /// Converts a number of bytes, which may not fit on a small platform.
 pub(crate) fn to_size(bytes: u64) -> usize {
     usize::try_from(bytes).unwrap_or(usize::MAX)
+}
+
+/// The error for a write over the memory budget (docs/memory.md).
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum BudgetError {
+    /// -8: the only code that all client libraries know and that says nothing about a znode, an ACL or the session.
+    #[default]
+    BadArguments,
+    /// -125, which came with ZooKeeper 3.7. Some clients that do not know it crash.
+    QuotaExceeded,
+}
+
+impl From<BudgetError> for ErrorCode {
+    fn from(error: BudgetError) -> Self {
+        match error {
+            BudgetError::BadArguments => Self::BadArguments,
+            BudgetError::QuotaExceeded => Self::QuotaExceeded,
+        }
+    }
 }

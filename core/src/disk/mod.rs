@@ -50,7 +50,6 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::config::PeerConfig;
-use crate::config::PeerOptions;
 use crate::error::DiskError;
 use crate::event::{DiskOp, DiskReply, Halt, Health, Outbox};
 use crate::ids::{DiskOpId, Epoch, Millis, Now, Zxid, earlier};
@@ -62,9 +61,12 @@ use crate::wire::txnlog::Record;
 use io::{Ctx, Io, Job, LogJob, Task, TaskOutcome};
 pub use lineage::lineage_of_restored;
 pub(crate) use members::UnloggedMembers;
+pub use members::{MEMBERS_FILE, stored_members, with_forced_members};
+pub use offline::{StoredMark, StoredState, stored_ensemble, stored_lineage};
 pub(crate) use preserve::KeptBecause;
 pub use preserve::{KEPT_DIR, purgeable_since};
 pub use resolution::resolution_file;
+pub use scrub::{CompletedRepair, FileStatus};
 
 /// Receives the snapshot and the log records that recovery reads.
 pub trait RecoverySink: SnapSink {
@@ -297,10 +299,6 @@ fn into_bytes(result: Result<DiskReply, DiskError>) -> Result<Bytes, DiskError> 
 }
 
 impl Disk {
-    pub(crate) fn with_options(self, options: &PeerOptions) -> Self {
-        Self { knobs: options.knobs, scrub: scrub::Scrub::new(options), ..self }
-    }
-
     /// Calls `act` with a handle for issuing operations.
     fn with_io(&mut self, out: &mut Outbox, act: impl FnOnce(&mut Self, &mut Io<'_>)) {
         let mut jobs = core::mem::take(&mut self.jobs);
@@ -315,7 +313,7 @@ impl Disk {
             cfg: cfg.clone(),
             jobs: io::Jobs::default(),
             phase: Phase::New,
-            knobs: Knobs::default(),
+            knobs: cfg.knobs,
             dead: false,
             now: 0,
             speed: speed::Speed::default(),
@@ -337,7 +335,7 @@ impl Disk {
             cut: None,
             readers: readers::Readers::default(),
             purge: purge::Purge::new(&cfg.storage),
-            scrub: scrub::Scrub::default(),
+            scrub: scrub::Scrub::new(&cfg.storage),
             repair: None,
             retries_until: None,
             log_end: None,

@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::PeerOptions;
+use crate::config::Storage;
 use crate::disk::files::{LogFile, data, name, side};
 use crate::disk::io::{Io, Job};
 use crate::disk::owner::FileJob;
@@ -85,9 +85,9 @@ pub(super) struct Scrub {
 }
 
 impl Scrub {
-    pub(super) fn new(options: &PeerOptions) -> Self {
+    pub(super) fn new(storage: &Storage) -> Self {
         let [check_interval, pass_interval] =
-            [options.file_check_interval_ms, options.scrub_interval_ms].map(|ms| ms.clamp(0, Millis::MAX / 4));
+            [storage.file_check_interval_ms, storage.scrub_interval_ms].map(|ms| ms.clamp(0, Millis::MAX / 4));
         Self { check_interval, pass_interval, ..Self::default() }
     }
 

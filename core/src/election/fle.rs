@@ -195,7 +195,7 @@ impl FastLeaderElection {
             withdrawal: Withdrawal::new(timing),
             circumstances: Circumstances::default(),
             knobs: Knobs::default(),
-            is_fast: true,
+            is_fast: timing.leader_timeout_ms > 0,
             silent_leader: None,
             looking_since: 0,
         }

@@ -21,7 +21,8 @@ use super::by_sid::BySid;
 use crate::config::{Configuration, MAX_ADDRESSES, Member, PeerConfig};
 use crate::election::candidates::Candidates;
 use crate::error::CloseReason;
-use crate::event::{CloseCause, Event, LinkEvent, Outbox, Port};
+use crate::error::ProtocolError;
+use crate::event::{Event, LinkEvent, Outbox, Port};
 use crate::hash::IdMap;
 use crate::ids::{LinkId, Millis, Now, Sid};
 use crate::jute::Reader;
@@ -200,7 +201,7 @@ fn frame_len(buf: &[u8]) -> Result<Option<usize>, CloseReason> {
     }
     let len = Reader::new(buf).i32().map_err(CloseReason::Undecodable)?;
     let Some(len) = usize::try_from(len).ok().filter(|n| (1..=FRAME_MAX).contains(n)) else {
-        return Err(CloseReason::Misbehaved(CloseCause::NotificationLength.text()));
+        return Err(CloseReason::Misbehaved(ProtocolError::NotificationLength));
     };
     Ok((buf.len() >= 4 + len).then_some(4 + len))
 }
@@ -419,7 +420,7 @@ impl Links {
             remote.silences = (remote.silences + 1).min(MAX_TIMEOUT_DOUBLINGS);
             self.drop_link(
                 link,
-                CloseReason::Timeout("received nothing on this connection during an election"),
+                CloseReason::timeout("received nothing on this connection during an election"),
                 ctx.out,
             );
         }
@@ -429,7 +430,7 @@ impl Links {
     pub fn hang_up(&mut self, out: &mut Outbox) {
         let channels: Vec<LinkId> = self.remotes.iter().filter_map(|(_, r)| r.channel).collect();
         for link in channels {
-            self.drop_link(link, CloseReason::Timeout("received nothing from the other servers for too long"), out);
+            self.drop_link(link, CloseReason::timeout("received nothing from the other servers for too long"), out);
         }
     }
 
@@ -517,7 +518,7 @@ impl Links {
                     }
                 }
             }
-            LinkEvent::Bytes(bytes) | LinkEvent::Messages { bytes, .. } => self.on_bytes(link, bytes, ctx, deliver),
+            LinkEvent::Bytes(bytes) => self.on_bytes(link, bytes, ctx, deliver),
         }
     }
 
@@ -618,7 +619,7 @@ impl Links {
         let Some(l) = self.links.get(&link) else { return Ok(0) };
         match l.kind {
             LinkState::Dialing(_) => {
-                Err(CloseReason::Misbehaved("received data before the connection was established"))
+                Err(CloseReason::misbehaved("received data before the connection was established"))
             }
             LinkState::Greeting => {
                 let Some((handshake, n)) = ElectionHandshake::decode(buf).map_err(CloseReason::Undecodable)? else {
@@ -669,7 +670,7 @@ impl Links {
     ) -> Result<(), CloseReason> {
         let sid = handshake.sid;
         if sid == self.me {
-            return Err(CloseReason::Misbehaved(CloseCause::DuplicateId.text()));
+            return Err(CloseReason::Misbehaved(ProtocolError::DuplicateId));
         }
         if self.member(sid).is_none() && self.remotes.get(sid).is_none() {
             let unknown = self.remotes.iter().filter(|(s, _)| self.member(*s).is_none()).count();
@@ -744,7 +745,7 @@ impl Links {
         let late: Vec<LinkId> =
             self.greeting.iter().filter(|(_, until)| **until <= now.mono_ms).map(|(id, _)| *id).collect();
         for link in late {
-            self.drop_link(link, CloseReason::Timeout("no handshake arrived on an election connection"), ctx.out);
+            self.drop_link(link, CloseReason::timeout("no handshake arrived on an election connection"), ctx.out);
         }
         self.next = self.first_deadline();
     }

@@ -25,7 +25,6 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::PeerOptions;
 use crate::config::{Configuration, PeerConfig, Timing};
 use crate::event::{Action, Event, LinkEvent, Outbox, Port};
 use crate::ids::{Epoch, LinkId, Millis, Now, Sid, Zxid, earlier};
@@ -88,19 +87,15 @@ const STALLED_MS: Millis = 3000;
 const REPEAT_FACTOR: Millis = 20;
 
 impl Election {
-    pub(crate) const fn with_options(mut self, options: &PeerOptions) -> Self {
-        self.fle.knobs = options.knobs;
-        self.fle.is_fast = options.leader_timeout_ms > 0;
-        self
-    }
-
     /// Creates the state of a server that has not started an election yet.
     #[must_use]
     pub fn new(cfg: &PeerConfig, verifier: &Verifier) -> Self {
         let ensemble = cfg.ensemble.clone().unwrap_or_default();
+        let mut fle = FastLeaderElection::new(cfg.sid, verifier.clone(), &cfg.timing);
+        fle.knobs = cfg.knobs;
         Self {
             links: Links::new(cfg, ensemble),
-            fle: FastLeaderElection::new(cfg.sid, verifier.clone(), &cfg.timing),
+            fle,
             started: false,
             pre_votes: pre_vote::PreVotes::default(),
             has_leader_declined: false,

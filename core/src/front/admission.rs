@@ -216,7 +216,7 @@ impl Front {
         if stale {
             self.stats.stale += 1;
             let why = "a request was throttled for longer than the session timeout";
-            self.drop_conn(slot, CloseReason::Timeout(why), ctx);
+            self.drop_conn(slot, CloseReason::timeout(why), ctx);
         }
         stale
     }

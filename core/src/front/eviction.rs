@@ -6,6 +6,7 @@
 use alloc::vec::Vec;
 
 use crate::error::CloseReason;
+use crate::error::LimitKind;
 use crate::front::size::Size;
 use crate::front::{Front, FrontCtx};
 use crate::ids::{LinkId, Millis};
@@ -68,9 +69,8 @@ impl Front {
                 continue;
             }
             let Some(slot) = ctx.watches.heaviest_link().and_then(|link| self.slot(link)) else { break };
-            let (key, what) = ("quorate.fairness.maxWatchBytes", "bytes of watches of all clients");
             let asked = ctx.watches.bytes();
-            self.evict(slot, CloseReason::Limit { key, limit, asked, what }, ctx);
+            self.evict(slot, CloseReason::Limit { kind: LimitKind::WatchBytes, limit, asked }, ctx);
         }
     }
 

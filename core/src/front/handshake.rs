@@ -5,8 +5,9 @@ use alloc::borrow::Cow;
 use alloc::boxed::Box;
 
 use crate::config::{Features, PeerConfig};
+use crate::error::LimitKind;
 use crate::error::{CloseReason, DecodeError};
-use crate::event::{CloseCause, Role};
+use crate::event::Role;
 use crate::front::conn::Stage;
 use crate::front::keeper::{Handshake, without_compression_flag};
 use crate::front::xids::Xids;
@@ -44,7 +45,7 @@ impl Front {
             Ok(None) => return FirstFrame::Incomplete,
             Err(e) => {
                 let reason = words::detect_foreign_protocol(buf)
-                    .map_or_else(|| invalid_length_reason(buf, e, ctx.cfg), CloseReason::Misbehaved);
+                    .map_or_else(|| invalid_length_reason(buf, e, ctx.cfg), CloseReason::misbehaved);
                 return self.refuse(slot, reason, ctx);
             }
         };
@@ -267,12 +268,7 @@ impl Front {
 /// Returns the close reason for an invalid frame length: over `jute.maxbuffer`, or negative.
 pub(super) fn invalid_length_reason(buf: &[u8], e: DecodeError, cfg: &PeerConfig) -> CloseReason {
     match buf.first_chunk().map(|head| usize::try_from(i32::from_be_bytes(*head))) {
-        Some(Ok(asked)) => CloseReason::Limit {
-            key: CloseCause::FrameLimit.text(),
-            limit: cfg.limits.frame_max,
-            asked,
-            what: "bytes in one request",
-        },
+        Some(Ok(asked)) => CloseReason::Limit { kind: LimitKind::Request, limit: cfg.limits.frame_max, asked },
         _ => CloseReason::Undecodable(e),
     }
 }

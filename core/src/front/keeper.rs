@@ -10,8 +10,9 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::config::PeerConfig;
+use crate::error::LimitKind;
 use crate::error::{CloseReason, ErrorCode};
-use crate::event::{CloseCause, Event};
+use crate::event::Event;
 use crate::front::conn::{HeaderZxid, ReadKind, RequestState};
 use crate::front::handshake::invalid_length_reason;
 use crate::front::requests::is_ephemeral;
@@ -74,12 +75,13 @@ pub(super) enum Handshake {
     Refused(CloseReason),
 }
 
-impl Front {
-    pub(crate) const fn with_keeper_dialect(mut self, is_enabled: bool) -> Self {
-        self.keeper.is_off = !is_enabled;
-        self
+impl KeeperState {
+    pub(super) fn new(cfg: &PeerConfig) -> Self {
+        Self { is_off: !cfg.features.keeper_dialect, ..Self::default() }
     }
+}
 
+impl Front {
     /// Sets whether the leader under which this server is about to serve prepares the dialect's writes.
     pub const fn offer_keeper_writes(&mut self, offered: bool) {
         self.keeper.writes = offered;
@@ -131,8 +133,8 @@ impl Front {
             let limit = cfg.limits.max_keeper_request();
             match invalid_length_reason(buf, e, cfg) {
                 CloseReason::Limit { asked, .. } if self.conns[slot].dialect == Dialect::Keeper => {
-                    let (key, what) = ("/keeper/max_request_size", "bytes in one request of Keeper's dialect");
-                    if asked <= limit { Ok(Some(asked)) } else { Err(CloseReason::Limit { key, limit, asked, what }) }
+                    let kind = LimitKind::KeeperRequest;
+                    if asked <= limit { Ok(Some(asked)) } else { Err(CloseReason::Limit { kind, limit, asked }) }
                 }
                 reason => Err(reason),
             }
@@ -163,8 +165,8 @@ impl Front {
             }
             return self.enqueue(slot, xid, state, ctx);
         }
-        let (key, limit, what) = (CloseCause::FrameLimit.text(), ctx.cfg.limits.frame_max, "bytes in one request");
-        self.close_after_pending(slot, 0, None, CloseReason::Limit { key, limit, asked, what }, ctx)
+        let (kind, limit) = (LimitKind::Request, ctx.cfg.limits.frame_max);
+        self.close_after_pending(slot, 0, None, CloseReason::Limit { kind, limit, asked }, ctx)
     }
 
     /// Handles a request if it needs the dialect. Returns whether the connection is still open, or `None` if the

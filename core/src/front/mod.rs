@@ -49,7 +49,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::PeerConfig;
 use crate::error::CloseReason;
-use crate::event::{CloseCause, Event, Outbox, Role};
+use crate::error::LimitKind;
+use crate::event::{Event, Outbox, Role};
 use crate::hash::IdMap;
 use crate::ids::{LinkId, Millis, Now, SessionId, Zxid, earlier};
 use crate::knob::Knobs;
@@ -216,10 +217,7 @@ impl Front {
     /// Creates a front end that has no connections and is not serving yet.
     #[must_use]
     pub fn new(cfg: &PeerConfig, now: Now) -> Self {
-        Self::with_knobs(cfg, now, Knobs::default())
-    }
-
-    pub(crate) fn with_knobs(cfg: &PeerConfig, now: Now, knobs: Knobs) -> Self {
+        let knobs = cfg.knobs;
         Self {
             conns: Slots::new(),
             by_link: IdMap::default(),
@@ -252,7 +250,7 @@ impl Front {
             lists: ChildListCache::default(),
             fired: Vec::new(),
             event_frame: Vec::new(),
-            keeper: KeeperState::default(),
+            keeper: KeeperState::new(cfg),
         }
     }
 
@@ -296,12 +294,12 @@ impl Front {
         let ip = remote.ip().to_canonical();
         let of_address = self.by_address.get(&ip).copied().unwrap_or(0);
         let bounds = [
-            (CloseCause::ConnectionLimit.text(), limits.max_cnxns, self.conns.len(), "client connections"),
-            (CloseCause::AddressLimit.text(), limits.max_client_cnxns, of_address, "connections from this address"),
+            (LimitKind::Connections, limits.max_cnxns, self.conns.len()),
+            (LimitKind::ConnectionsPerAddress, limits.max_client_cnxns, of_address),
         ];
-        if let Some((key, limit, open, what)) = bounds.into_iter().find(|(_, max, open, _)| *max > 0 && open >= max) {
+        if let Some((kind, limit, open)) = bounds.into_iter().find(|(_, max, open)| *max > 0 && open >= max) {
             self.stats.rejected += 1;
-            let reason = CloseReason::Limit { key, limit, asked: open + 1, what };
+            let reason = CloseReason::Limit { kind, limit, asked: open + 1 };
             ctx.out.close(link, reason.clone());
             ctx.out.event(Event::LinkClosed { link, remote: Some(remote), sid: None, why: reason });
             return;
@@ -409,7 +407,7 @@ impl Front {
                     } else {
                         "no data from the client within its session timeout"
                     };
-                    self.drop_conn(slot, CloseReason::Timeout(what), ctx);
+                    self.drop_conn(slot, CloseReason::timeout(what), ctx);
                 } else {
                     conn.idle_overdue = false;
                     self.idle.schedule(link, conn.idle_at);
@@ -417,7 +415,7 @@ impl Front {
             }
         }
         for session in self.local.expire(now) {
-            self.end_session(session, CloseReason::Timeout("the local session expired"), ctx);
+            self.end_session(session, CloseReason::timeout("the local session expired"), ctx);
         }
     }
 

@@ -173,7 +173,7 @@ impl Front {
             // opcodes.
             Some(Opcode::Check | Opcode::CreateSession | Opcode::DeleteContainer | Opcode::Error) | None => {
                 let reply = Some((HeaderZxid::Fixed(-1), ErrorCode::Unimplemented));
-                self.close_after_pending(slot, xid, reply, CloseReason::Misbehaved("unknown opcode"), ctx)
+                self.close_after_pending(slot, xid, reply, CloseReason::misbehaved("unknown opcode"), ctx)
             }
         }
     }

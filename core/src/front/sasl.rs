@@ -72,7 +72,7 @@ impl Front {
                 slot,
                 xid,
                 None,
-                CloseReason::Misbehaved("SASL request has no token"),
+                CloseReason::misbehaved("SASL request has no token"),
                 ctx,
             );
         };

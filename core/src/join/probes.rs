@@ -87,7 +87,7 @@ impl Probes {
     pub(crate) fn run(&mut self, targets: &BTreeMap<Sid, Arc<str>>, now: Millis, out: &mut Outbox) {
         self.open.retain(|link, probe| {
             if probe.until <= now {
-                out.close(*link, CloseReason::Timeout("a probe did not complete in time"));
+                out.close(*link, CloseReason::timeout("a probe did not complete in time"));
                 self.responses.extend(probe.target.map(|sid| (sid, None)));
             }
             probe.until > now
@@ -149,7 +149,7 @@ impl Probes {
             }
             LinkEvent::Proved { .. } | LinkEvent::Drained(_) => return None,
             LinkEvent::Closed => (probe.target, None),
-            LinkEvent::Bytes(bytes) | LinkEvent::Messages { bytes, .. } => {
+            LinkEvent::Bytes(bytes) => {
                 probe.received.extend_from_slice(bytes);
                 let report = match probe.payload().transpose()? {
                     Ok(payload) if probe.target.is_none() => Report::decode(payload),
@@ -159,7 +159,7 @@ impl Probes {
                 if probe.target.is_none() && report.is_some() {
                     out.send_with(link, |buf| own.encode(buf));
                 }
-                let malformed = CloseReason::Misbehaved("the probe is malformed");
+                let malformed = CloseReason::misbehaved("the probe is malformed");
                 out.close(link, if report.is_some() { CloseReason::Done } else { malformed });
                 (probe.target, report)
             }

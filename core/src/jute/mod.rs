@@ -11,7 +11,7 @@ use crate::error::DecodeError;
 /// bytes.
 pub type JStr<'a> = Cow<'a, str>;
 
-const ENDS_EARLY: &str = "record ends early";
+pub(crate) const ENDS_EARLY: &str = "record ends early";
 
 #[cold]
 fn replace_invalid(bytes: &[u8]) -> String {

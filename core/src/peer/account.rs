@@ -34,7 +34,7 @@ pub struct MemoryAccount {
 impl Peer {
     #[inline]
     fn account(&self) -> Option<Account> {
-        Account::new(&self.replica.cfg.limits, self.options.knobs, self.replica.tree.footprint())
+        Account::new(&self.replica.cfg.limits, self.replica.cfg.knobs, self.replica.tree.footprint())
     }
 
     /// Returns what is held that waiting would not free.
@@ -57,7 +57,8 @@ impl Peer {
     }
 
     /// Returns the state of the account, unless the memory limit is unknown.
-    pub(crate) fn memory_account(&self) -> Option<MemoryAccount> {
+    #[doc(hidden)]
+    pub fn memory_account(&self) -> Option<MemoryAccount> {
         let account = self.account()?;
         let (held, results) = self.held(account);
         let promised = held.expecting(self.clients.front.expected_reply().min(results));

@@ -44,13 +44,15 @@ impl Peer {
         self.has_wrong_tree() && self.candidacy.stage != Stage::Offered
     }
 
-    pub(crate) const fn has_wrong_tree(&self) -> bool {
+    #[doc(hidden)]
+    pub const fn has_wrong_tree(&self) -> bool {
         self.replica.history.differs().is_some()
     }
 
     /// Returns the newest epoch and zxid that this server can have acknowledged, if it votes only for a server that has
     /// as much.
-    pub(crate) fn damaged_log_end(&self) -> Option<(Epoch, Zxid)> {
+    #[doc(hidden)]
+    pub fn damaged_log_end(&self) -> Option<(Epoch, Zxid)> {
         let (disk, last) = (&self.replica.disk, self.replica.history.last());
         if disk.health() == Health::Damaged {
             return disk.damaged_log_end();

@@ -4,7 +4,7 @@ use alloc::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::{PeerConfig, PeerOptions};
+use crate::config::PeerConfig;
 use crate::front::{Front, FrontCtx, FrontEffects, SyncCaller};
 use crate::ids::{Epoch, Millis, Now, Zxid};
 use crate::peer::OwnSyncs;
@@ -33,9 +33,9 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    pub(super) fn new(cfg: &PeerConfig, options: &PeerOptions, now: Now) -> Self {
+    pub(super) fn new(cfg: &PeerConfig, now: Now) -> Self {
         Self {
-            front: Front::with_knobs(cfg, now, options.knobs).with_keeper_dialect(options.keeper_dialect),
+            front: Front::new(cfg, now),
             watches: WatchManager::new(cfg.seed).planted(cfg.mutants),
             effects: FrontEffects::default(),
             syncs: VecDeque::new(),

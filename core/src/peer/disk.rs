@@ -1,16 +1,30 @@
-//! Passes completed disk operations to [`Disk`], and the resulting events to the current role.
+//! Passes completed disk operations to [`Disk`](crate::disk::Disk), and the resulting events to the current role.
 
-use crate::disk::{Disk, DiskEvent};
+use crate::disk::{DiskEvent, FileStatus};
 use crate::error::DiskError;
 use crate::event::{DiskReply, Event, Outbox};
-use crate::ids::{DiskOpId, Now, Zxid};
+use crate::ids::{DiskOpId, Millis, Now, Zxid};
 use crate::peer::apply::Loader;
 use crate::peer::{Peer, Replica, State};
 use crate::zab::Ctx;
 
 impl Peer {
-    pub(crate) const fn disk(&self) -> &Disk {
-        &self.replica.disk
+    /// Returns when this server has last verified its files, and what it has repaired.
+    #[doc(hidden)]
+    pub fn file_status(&self) -> FileStatus {
+        self.replica.disk.file_status()
+    }
+
+    /// Returns whether a restart might not recover what this server has in memory.
+    #[doc(hidden)]
+    pub const fn needs_repair(&self) -> bool {
+        self.replica.disk.needs_repair()
+    }
+
+    /// Returns whether the disk is slow at the time `now`, in ms of the monotonic clock.
+    #[doc(hidden)]
+    pub fn has_slow_disk(&self, now: Millis) -> bool {
+        self.replica.disk.is_slow(now)
     }
 
     /// Handles a completed disk operation. Returns `false` if the completion needs no further processing.

@@ -1,6 +1,6 @@
 //! Dispatches the effects that the client front end and ZAB emit during a step.
 
-use crate::event::{Action, Event, Outbox};
+use crate::event::{Action, Outbox};
 use crate::front::{FrontEffect, SyncCaller};
 use crate::ids::{LinkId, Now};
 use crate::mutant::plant;
@@ -80,7 +80,7 @@ impl Peer {
                     plant!(replica.cfg.mutants, LearnerExpiresSessions =>
                         self.bugs.expiry.touch(now.mono_ms, session, timeout.into()));
                 }
-                FrontEffect::Login(step) => out.push(Action::Event(Event::Login(step))),
+                FrontEffect::Login(step) => out.push(Action::Login(step)),
                 FrontEffect::FourLetter { link, word } => out.push(Action::FourLetter { link, word }),
             }
         }

@@ -165,7 +165,7 @@ impl Peer {
     /// Handles a link event if it belongs to a probe. Returns whether it did.
     pub(super) fn on_probe_link(&mut self, now: Now, link: LinkId, event: &LinkEvent<'_>, out: &mut Outbox) -> bool {
         let (Some(rivals), Some(election)) = (&mut self.rivals, &mut self.election) else { return false };
-        if let LinkEvent::Bytes(bytes) | LinkEvent::Messages { bytes, .. } = event
+        if let LinkEvent::Bytes(bytes) = event
             && let Some(earlier) = election.release(link, |earlier| is_probe(earlier, bytes))
         {
             rivals.probes.accept(link, earlier, now.mono_ms, out);

@@ -10,7 +10,7 @@ use core::ops::Deref;
 use serde::{Deserialize, Serialize};
 
 use crate::cache::Cache;
-use crate::config::{Configuration, Ensemble, PeerConfig, PeerOptions};
+use crate::config::{Configuration, Ensemble, PeerConfig};
 use crate::error::ErrorCode;
 use crate::event::Event;
 use crate::ids::{LinkId, Millis, SessionId, Sid, Zxid};
@@ -44,10 +44,10 @@ pub(super) struct LeaderState {
 }
 
 impl LeaderState {
-    pub(super) fn new(zab: Leader, options: &PeerOptions, ctx: &Ctx<'_>) -> Self {
+    pub(super) fn new(zab: Leader, ctx: &Ctx<'_>) -> Self {
         Self {
             zab,
-            prepare: Preparer::with_options(ctx.cfg, options, ctx.tree),
+            prepare: Preparer::new(ctx.cfg, ctx.tree),
             tracker: new_tracker(ctx.cfg),
             reaper: Reaper::new(),
             moves: BTreeSet::new(),
@@ -56,8 +56,8 @@ impl LeaderState {
     }
 
     /// Takes over the sessions and the znodes, now that the tree contains the quorum's history.
-    pub(super) fn start(&mut self, options: &PeerOptions, ctx: &Ctx<'_>) {
-        self.prepare = Preparer::with_options(ctx.cfg, options, ctx.tree);
+    pub(super) fn start(&mut self, ctx: &Ctx<'_>) {
+        self.prepare = Preparer::new(ctx.cfg, ctx.tree);
         self.reaper.start(ctx.now.mono_ms, &ctx.cfg.timing);
         self.tracker = new_tracker(ctx.cfg);
         for (session, timeout) in ctx.tree.sessions() {
@@ -108,7 +108,7 @@ impl LeaderState {
         let payload = ctx.history.copy_payload(&self.record);
         self.zab.propose(Record { zxid, payload }, ctx);
         if op == Opcode::CloseSession.code() {
-            if link.is_none() && self.zab.options.knobs.has(Knob::NoLocalChecks) {
+            if link.is_none() && ctx.cfg.knobs.has(Knob::NoLocalChecks) {
                 // The leader's own client is then treated like a follower's, so the preparer must drop its writes.
                 ctx.out.event(Event::KnobUsed(Knob::NoLocalChecks));
             } else {

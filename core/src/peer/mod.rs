@@ -52,7 +52,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::{Member, MemoryBudget, PeerConfig, PeerOptions, to_size};
+use crate::config::{Member, MemoryBudget, PeerConfig, to_size};
 use crate::disk::DiskEvent;
 use crate::election::Election;
 use crate::error::CloseReason;
@@ -62,16 +62,20 @@ use crate::quorum_auth::QuorumAuth;
 use crate::tree::Applied;
 use crate::zab::BroadcastStats;
 use crate::zab::leader::{Mode, ProposalSizes};
+pub use account::MemoryAccount;
 use backoff::Backoff;
 use candidacy::Candidacy;
 use clients::Clients;
 use handover::Handover;
 use join::Joining;
 pub use log_status::LogStatus;
+pub use long_requests::above_max_buffer;
 use membership::Membership;
+pub use membership::stored_members_warning;
 pub use own_syncs::OwnSyncs;
 use replica::Replica;
 use rivals::Rivals;
+pub use rivals::bypasses;
 use shutdown::Shutdown;
 pub use standoff::HistoryStatus;
 use standoff::Standoff;
@@ -121,7 +125,6 @@ pub struct Peer {
     role_history: RoleHistory,
     /// The timers that this server had as a leader, from the stall that ended that role until it serves again.
     handover: Option<Handover>,
-    options: PeerOptions,
     next_purge: Millis,
     reported: (Role, Epoch),
     started_ms: Millis,
@@ -134,30 +137,24 @@ pub struct Peer {
 impl Peer {
     /// Creates a server. It does nothing until [`Peer::start`] is called.
     #[must_use]
-    pub fn new(cfg: PeerConfig, now: Now) -> Self {
-        Self::with_options(cfg, PeerOptions::default(), now)
-    }
-
-    /// Creates a server like [`Peer::new`], with further settings.
-    #[must_use]
-    pub fn with_options(cfg: PeerConfig, mut options: PeerOptions, now: Now) -> Self {
+    pub fn new(mut cfg: PeerConfig, now: Now) -> Self {
         // A fast election is safe for locks only with the confirmed contact of seamless failover.
         if !failover::holds_connections(&cfg) {
-            options.leader_timeout_ms = 0;
+            cfg.timing.leader_timeout_ms = 0;
         }
-        options.leader_timeout_ms = options.leader_timeout_ms.clamp(0, i32::MAX.into());
-        let replica = Replica::new(cfg, &options);
+        cfg.timing.leader_timeout_ms = cfg.timing.leader_timeout_ms.clamp(0, i32::MAX.into());
+        let replica = Replica::new(cfg);
         let cfg = &replica.cfg;
-        let own = options.join.as_ref().map(|join| &join.own).or_else(|| cfg.ensemble.as_ref()?.member(cfg.sid));
+        let own = cfg.join.as_ref().map(|join| &join.own).or_else(|| cfg.ensemble.as_ref()?.member(cfg.sid));
         Self {
             state: State::Recovering,
-            clients: Clients::new(cfg, &options, now),
+            clients: Clients::new(cfg, now),
             entries: account::Entries::default(),
-            membership: Membership::new(cfg, options.join.is_some()),
+            membership: Membership::new(cfg, cfg.join.is_some()),
             listed_address: own.and_then(Member::address_checksum),
-            election: cfg.ensemble.is_some().then(|| Election::new(cfg, &replica.verifier).with_options(&options)),
-            joining: options.join.clone().map(|join| Box::new(Joining::new(cfg, join, now))),
-            rivals: Rivals::new(cfg, options.join.as_ref().map(|join| &join.own)).map(Box::new),
+            election: cfg.ensemble.is_some().then(|| Election::new(cfg, &replica.verifier)),
+            joining: cfg.join.clone().map(|join| Box::new(Joining::new(cfg, join, now))),
+            rivals: Rivals::new(cfg, cfg.join.as_ref().map(|join| &join.own)).map(Box::new),
             quorum_auth: QuorumAuth::new(cfg).filter(|_| cfg.ensemble.is_some()),
             shutdown: Shutdown::No,
             backoff: Backoff::default(),
@@ -165,7 +162,6 @@ impl Peer {
             candidacy: Candidacy::default(),
             role_history: RoleHistory::default(),
             handover: None,
-            options,
             next_purge: now.mono_ms + cfg.storage.purge_interval_ms.max(1),
             reported: (Role::Recovering, 0),
             started_ms: now.mono_ms,
@@ -256,7 +252,7 @@ impl Peer {
             }
         } else if clients.front.owns(link) {
             clients.with(&mut replica.ctx(now, out), |front, ctx| match event {
-                LinkEvent::Bytes(bytes) | LinkEvent::Messages { bytes, .. } => front.bytes(link, bytes, ctx),
+                LinkEvent::Bytes(bytes) => front.bytes(link, bytes, ctx),
                 LinkEvent::Closed => front.closed(link, ctx),
                 LinkEvent::Drained(n) => front.drained(link, n, ctx),
                 LinkEvent::Proved { scheme, id } => front.proved(link, scheme, id, ctx),

@@ -1,5 +1,6 @@
 //! Takes a role's suspicion to the election's pre-vote, and leaves the role if a quorum agrees (docs/failover.md).
 
+use crate::config::PeerConfig;
 use crate::election::Election;
 use crate::event::Outbox;
 use crate::ids::{Millis, Now};
@@ -8,9 +9,9 @@ use crate::suspicion::Suspicion;
 
 impl State {
     #[inline]
-    fn suspicion(&self) -> Option<Suspicion> {
+    fn suspicion(&self, cfg: &PeerConfig) -> Option<Suspicion> {
         match self {
-            Self::Leading(leader) => leader.zab.suspicion(),
+            Self::Leading(leader) => leader.zab.suspicion(cfg.timing.leader_timeout_ms),
             Self::Following(learner) => learner.suspicion(),
             _ => None,
         }
@@ -29,7 +30,7 @@ impl State {
 impl Peer {
     #[inline]
     pub(super) fn pre_vote_deadline(&self) -> Option<Millis> {
-        let suspicion = self.state.suspicion()?;
+        let suspicion = self.state.suspicion(&self.replica.cfg)?;
         self.election.as_ref().map(|election| election.pre_vote_deadline(&suspicion))
     }
 
@@ -44,7 +45,9 @@ impl Peer {
     pub(super) fn pre_vote(&mut self, now: Now, out: &mut Outbox) {
         // The packets of this input come first, and may end the role.
         self.drain_effects(now, out);
-        let (Some(suspicion), Some(election)) = (self.state.suspicion(), &mut self.election) else { return };
+        let (Some(suspicion), Some(election)) = (self.state.suspicion(&self.replica.cfg), &mut self.election) else {
+            return;
+        };
         if let State::Following(learner) = &mut self.state
             && election.loyal_voters(suspicion).any(|sid| sid == suspicion.leader)
             && learner.accept_answer(now.mono_ms)

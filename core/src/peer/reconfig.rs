@@ -104,7 +104,7 @@ impl Peer {
     }
 }
 
-/// Returns the client ports of a line as [`Event::PortMoves`] names them: the plaintext port, then the secure one.
+/// Returns the client ports of a line as [`Action::Rebind`] names them: the plaintext port, then the secure one.
 fn client_ports(member: Option<&Member>) -> [Arc<str>; 2] {
     let secure = member.and_then(|member| member.secure_client.as_deref()).unwrap_or_default();
     [member.and_then(|member| member.client.clone()).unwrap_or_default(), format!(";{secure}").into()]
@@ -130,7 +130,7 @@ fn move_ports(cfg: &PeerConfig, is_leader: bool, joins: bool, next: &Configurati
     let uses_observer_port = cfg.observer_port.is_some() && !is_leader;
     for (port, old, new) in ports.into_iter().filter(|(port, ..)| *port != Port::Quorum || !uses_observer_port) {
         if let Some(address) = new.filter(|new| old.as_ref() != Some(new)) {
-            out.push(Action::Event(Event::PortMoves { port, address }));
+            out.push(Action::Rebind { port, address });
         }
     }
 }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::config::{MemberKind, PeerConfig, PeerOptions};
+use crate::config::{MemberKind, PeerConfig};
 use crate::disk::{Disk, UnloggedMembers};
 use crate::event::Outbox;
 use crate::hash::indexed;
@@ -41,10 +41,10 @@ pub(super) struct Replica {
 }
 
 impl Replica {
-    pub(super) fn new(cfg: PeerConfig, options: &PeerOptions) -> Self {
+    pub(super) fn new(cfg: PeerConfig) -> Self {
         Self {
             verifier: cfg.ensemble.as_ref().map_or_else(|| Verifier::alone(cfg.sid), |e| Verifier::new(e, cfg.mutants)),
-            disk: Disk::new(&cfg).with_options(options),
+            disk: Disk::new(&cfg),
             tree: DataTree::new(cfg.seed, cfg.features.ttl_forms()).within(&cfg.limits).planted(cfg.mutants),
             history: History::new(cfg.limits.window_count, cfg.limits.window_bytes),
             effects: Effects::default(),

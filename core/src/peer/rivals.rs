@@ -57,7 +57,7 @@ fn suspects<'a>(me: Sid, active: &Ensemble, desired: &[&'a Member]) -> Vec<&'a M
 }
 
 /// Returns whether the server `me` can have a quorum of its members `active` without a majority of its server `lines`.
-pub(crate) fn bypasses(me: Sid, active: &Ensemble, lines: &Ensemble) -> bool {
+pub fn bypasses(me: Sid, active: &Ensemble, lines: &Ensemble) -> bool {
     !suspects(me, active, &lines.voters().collect::<Vec<_>>()).is_empty()
 }
 
@@ -90,7 +90,8 @@ impl Peer {
     }
 
     /// Returns the lines of the servers to which this one has yielded.
-    pub(crate) fn rivals(&self) -> Vec<&Member> {
+    #[doc(hidden)]
+    pub fn rivals(&self) -> Vec<&Member> {
         let is_found = |sid| self.rivals.as_ref().is_some_and(|it| it.has_yielded && it.found.contains(&sid));
         self.suspects().into_iter().filter(|member| is_found(member.sid)).collect()
     }

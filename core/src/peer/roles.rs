@@ -25,7 +25,7 @@ use crate::peer::{Peer, Replica, Shutdown, State};
 use crate::quorum::Census;
 use crate::session::SessionIdGenerator;
 use crate::wire::notification::{Vote, VoterState};
-use crate::zab::RoleOptions;
+use crate::zab::Listing;
 use crate::zab::leader::{Leader, Mode, Phase};
 use crate::zab::learner::Learner;
 
@@ -183,18 +183,19 @@ impl Peer {
         // Only the zxid shows whether the leader is empty. The epoch in its vote may be its first one and not yet on
         // disk.
         let empty = vote.zxid <= Zxid::ZERO;
-        let (options, ctx) = (self.role_options(), &mut self.replica.ctx(now, out));
-        let mut learner = Learner::with_options(leader, address, observer, empty, options, ctx);
+        let (listing, ctx) = (self.listing(), &mut self.replica.ctx(now, out));
+        let mut learner = Learner::new(leader, address, observer, empty, listing, ctx);
         learner.master = master;
         learner.holds_clients = self.clients.front.holds_any();
         self.state = State::Following(Box::new(learner));
     }
 
-    fn role_options(&self) -> RoleOptions {
-        let mut options = RoleOptions::of(&self.options);
-        (options.address, options.bypasses_list) = (self.listed_address, !self.suspects().is_empty());
-        options.has_foreign_disk = self.membership.has_foreign_disk();
-        options
+    fn listing(&self) -> Listing {
+        Listing {
+            address: self.listed_address,
+            bypasses_list: !self.suspects().is_empty(),
+            has_foreign_disk: self.membership.has_foreign_disk(),
+        }
     }
 
     fn start_leading(&mut self, now: Now, census: Census, out: &mut Outbox) {
@@ -202,12 +203,12 @@ impl Peer {
         let (pending, inherited) = (self.membership.pending(&log), self.membership.inherited(&log));
         // The epoch that completes a reconfiguration must be higher than the epoch that proposed it.
         let proposed_in = inherited.as_ref().map_or(0, |next| Zxid(next.version).epoch());
-        let (options, ctx) = (self.role_options(), &mut self.replica.ctx(now, out));
+        let (listing, ctx) = (self.listing(), &mut self.replica.ctx(now, out));
         let max_accepted = self.role_history.highest_accepted_epoch.max(proposed_in);
-        let mut zab = Leader::elected_with(max_accepted, census, options, ctx);
+        let mut zab = Leader::elected(max_accepted, census, listing, ctx);
         zab.set_proposed_version(pending.map_or(Zxid::ZERO, |next| Zxid(next.version)));
         zab.inherited = inherited.map(|next| next.text().clone());
-        self.state = State::Leading(Box::new(LeaderState::new(zab, &self.options, ctx)));
+        self.state = State::Leading(Box::new(LeaderState::new(zab, ctx)));
     }
 
     // ----- serving -----------------------------------------------------------------------------------------------
@@ -220,9 +221,9 @@ impl Peer {
             self.halt(Halt::BadData(message.to_string()), out);
             return;
         }
-        let (options, ctx) = (self.role_options(), &mut self.replica.ctx(now, out));
-        let zab = Leader::standalone_with(options, ctx);
-        self.state = State::Leading(Box::new(LeaderState::new(zab, &self.options, ctx)));
+        let (listing, ctx) = (self.listing(), &mut self.replica.ctx(now, out));
+        let zab = Leader::standalone(listing, ctx);
+        self.state = State::Leading(Box::new(LeaderState::new(zab, ctx)));
     }
 
     /// Applies the initial history and starts serving clients. Called when a leader has established its quorum or a
@@ -241,7 +242,7 @@ impl Peer {
         }
         if let State::Leading(leader) = &mut self.state {
             let ctx = &mut self.replica.ctx(now, out);
-            leader.start(&self.options, ctx);
+            leader.start(ctx);
             plant!(ctx.cfg.mutants, SessionsOfInitialHistoryUntracked =>
                 self.bugs.track_only_old_sessions(leader, ctx));
             if let Some(next) = inherited.filter(|next| leader.propose_configuration(next, ctx)) {

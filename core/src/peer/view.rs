@@ -112,7 +112,7 @@ impl Peer {
 
     /// Returns the server's configuration.
     #[must_use]
-    pub fn config(&self) -> &crate::config::PeerConfig {
+    pub const fn config(&self) -> &crate::config::PeerConfig {
         &self.replica.cfg
     }
 
@@ -152,12 +152,6 @@ impl Peer {
         Ok(Status { committed, digest: digest.unwrap_or(self.replica.tree.digest()), time: now.wall_ms, lineage })
     }
 
-    /// Returns the settings that are in effect.
-    #[must_use]
-    pub const fn options(&self) -> &crate::config::PeerOptions {
-        &self.options
-    }
-
     /// Returns for how many ms the local log has lacked a transaction that a quorum has on disk, or 0 if it has all.
     #[must_use]
     pub fn log_lag_ms(&self, now: Now) -> Millis {
@@ -171,7 +165,8 @@ impl Peer {
     }
 
     /// Returns the silence in ms after which the leader is suspected, if fast detection is in use.
-    pub(crate) fn leader_timeout_ms(&self) -> Option<Millis> {
+    #[doc(hidden)]
+    pub fn leader_timeout_ms(&self) -> Option<Millis> {
         let timeout_ms = match &self.state {
             State::Leading(leader) => leader.zab.timeout().map(|timeout| timeout.ms),
             State::Following(learner) => learner.timeout_ms(),
@@ -180,9 +175,20 @@ impl Peer {
         timeout_ms.filter(|_| self.has_fast_detection())
     }
 
-    /// Returns that timeout with its causes, which only the leader knows.
-    pub(crate) fn leader_timeout(&self) -> Option<crate::zab::leader::LeaderTimeout> {
-        self.state.elected_leader().filter(|zab| zab.has_fast_detection())?.timeout()
+    /// Returns that timeout on a leader, and what lengthens it most: `key`, `network`, `session` or `disk`.
+    #[doc(hidden)]
+    pub fn leader_timeout_and_cause(&self) -> Option<(Millis, &'static str)> {
+        let timeout = self.state.elected_leader().filter(|zab| zab.has_fast_detection())?.timeout()?;
+        let shares = [(timeout.network_ms, "network"), (timeout.session_ms, "session"), (timeout.disk_ms, "disk")];
+        let (ms, cause) = shares.into_iter().max()?;
+        // A few ms of round trips are not why a timeout is long.
+        Some((timeout.ms, if 4 * ms < self.replica.cfg.timing.leader_timeout_ms { "key" } else { cause }))
+    }
+
+    /// Returns whether this server lets others win its current election, because its disk is slow.
+    #[doc(hidden)]
+    pub fn defers_for_slow_disk(&self) -> bool {
+        self.election.as_ref().is_some_and(Election::has_slow_disk)
     }
 
     /// Returns size statistics for the proposals of this epoch, or `None` if this server is not the leader.

@@ -1,7 +1,7 @@
 //! SASL authentication of clients and other servers, without sending passwords over the network
 //! (docs/protocol/client.md 9.3, docs/protocol/quorum.md 13).
 //!
-//! A `Peer` holds no passwords. It emits [`Event::Login`](crate::event::Event::Login), and its driver, which has the
+//! A `Peer` holds no passwords. It emits [`Action::Login`](crate::event::Action::Login), and its driver, which has the
 //! credentials, responds with [`Input::Login`](crate::event::Input::Login). As a result, no recording or copy of a
 //! `Peer` contains a password, and a slow system Kerberos library does not block it. [`CredentialStore`] computes that
 //! response for DIGEST-MD5 and keeps no state between steps; `quorate_sim` uses it too.

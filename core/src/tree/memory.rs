@@ -30,7 +30,7 @@ impl DataTree {
     }
 
     /// Returns the estimated memory of this tree [without its values](DataTree::without_values), in bytes.
-    pub(crate) fn estimate_without_values(&self) -> u64 {
+    pub fn estimate_without_values(&self) -> u64 {
         self.estimate_with_configuration() - self.bytes as u64 + self.nodes.total_name_bytes() as u64
     }
 

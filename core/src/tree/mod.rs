@@ -48,6 +48,7 @@ pub(crate) use overhead::SnapshotPressure;
 pub use ttl_counts::TtlCounts;
 
 use crate::cache::Cache;
+use crate::config::Ensemble;
 use crate::config::{Auth, TtlForms};
 use crate::hash::Indexed;
 use crate::ids::{Millis, SessionId, Zxid};
@@ -60,6 +61,7 @@ use load::Loading;
 use overhead::Allowance;
 use quota::Quotas;
 use reap::Reapable;
+pub use replay::{Replay, ReplayError, Replayed};
 use serialise::Serialiser;
 
 /// The path of the znode that holds the dynamic configuration.
@@ -370,6 +372,12 @@ impl DataTree {
     /// version means that an operator wrote the data, which activates nothing.
     pub(crate) fn committed_config(&self) -> Option<&[u8]> {
         self.node(CONFIG_NODE).filter(|node| node.persisted().version == -1)?.data()
+    }
+
+    /// Returns the members that a reconfiguration or a leader has left in the tree.
+    #[must_use]
+    pub fn members(&self) -> Option<Ensemble> {
+        Ensemble::read(core::str::from_utf8(self.committed_config()?).ok()?)
     }
 
     /// Stores the configuration text in /zookeeper/config. This is not a logged transaction; each server does it

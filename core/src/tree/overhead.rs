@@ -56,7 +56,7 @@ pub(crate) enum SnapshotPressure {
 impl DataTree {
     /// Fits the tree's overhead to the memory budget in these limits.
     #[must_use]
-    pub(crate) fn within(mut self, limits: &Limits) -> Self {
+    pub fn within(mut self, limits: &Limits) -> Self {
         self.fit_to(limits);
         self
     }

@@ -2,8 +2,6 @@
 
 use alloc::vec::Vec;
 
-use bytes::Bytes;
-
 use crate::error::DecodeError;
 use crate::ids::{Epoch, SessionId, Sid, Zxid};
 use crate::jute::{Put, Reader, put_fixed};
@@ -163,8 +161,6 @@ pub struct Packet<'a> {
     pub data: Option<&'a [u8]>,
     /// The session's authenticated identities in a REQUEST. `None` is null on the wire.
     pub auth: Option<Vec<Id<'a>>>,
-    /// Unused. A decoded packet has `None` here.
-    pub shared: Option<&'a Bytes>,
 }
 
 /// The number of bytes in a packet before its data.
@@ -176,7 +172,7 @@ impl<'a> Packet<'a> {
     /// Creates a packet without identities.
     #[must_use]
     pub const fn new(kind: i32, zxid: Zxid, data: Option<&'a [u8]>) -> Self {
-        Self { kind, zxid, data, auth: None, shared: None }
+        Self { kind, zxid, data, auth: None }
     }
 
     /// Appends the part of the packet that precedes its data bytes.
@@ -246,14 +242,16 @@ impl<'a> Packet<'a> {
                     }
                     match Id::decode(&mut r) {
                         Ok(id) => ids.push(id),
-                        Err(e) if e.what == "record ends early" && buf.len() - start <= AUTH_MAX => return Ok(None),
+                        Err(e) if e.what == crate::jute::ENDS_EARLY && buf.len() - start <= AUTH_MAX => {
+                            return Ok(None);
+                        }
                         Err(e) => return Err(e),
                     }
                 }
                 Some(ids)
             }
         };
-        Ok(Some((Self { kind, zxid, data, auth, shared: None }, r.position())))
+        Ok(Some((Self { kind, zxid, data, auth }, r.position())))
     }
 }
 

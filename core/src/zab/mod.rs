@@ -38,14 +38,12 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::cache::Cache;
-use crate::config::{PeerConfig, PeerOptions};
+use crate::config::PeerConfig;
 use crate::disk::Disk;
 use crate::event::{Event, Outbox};
 use crate::histogram::Histogram;
-use crate::ids::Millis;
 use crate::ids::{Epoch, LinkId, Now, SessionId, Sid, Zxid};
 use crate::jute::Put;
-use crate::knob::Knobs;
 use crate::mutant::plant;
 use crate::quorum::Verifier;
 use crate::request::QueuedRequest;
@@ -58,32 +56,15 @@ use history::History;
 /// Neither end queues more on a quorum connection that holds this many bytes, because contact waits behind them.
 const LINK_BYTES: usize = 256 << 10;
 
-/// The part of [`PeerOptions`] that a leader or learner is created with. The default has every option off.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct RoleOptions {
-    pub(crate) knobs: Knobs,
-    leader_timeout_ms: Millis,
-    transfers_on_slow_disk: bool,
+/// How a server relates to its own list of members when it becomes a leader or a learner.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Listing {
     /// See [`extensions::FLAG_ADDRESS`].
     pub(crate) address: Option<u32>,
     /// Whether the server can have a quorum without most of its own list, which may thus be another ensemble.
     pub(crate) bypasses_list: bool,
     /// Whether the data directory has the members of another ensemble.
     pub(crate) has_foreign_disk: bool,
-}
-
-impl RoleOptions {
-    pub(crate) const fn of(options: &PeerOptions) -> Self {
-        let PeerOptions { knobs, leader_timeout_ms, transfers_on_slow_disk, .. } = *options;
-        Self {
-            knobs,
-            leader_timeout_ms,
-            transfers_on_slow_disk,
-            address: None,
-            bypasses_list: false,
-            has_foreign_disk: false,
-        }
-    }
 }
 
 /// The server state that a leader or learner may use while it handles one input.

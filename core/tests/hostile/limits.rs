@@ -2,6 +2,7 @@
 
 use quorate_core::config::PeerConfig;
 use quorate_core::error::CloseReason;
+use quorate_core::error::LimitKind;
 use quorate_core::ids::{LinkId, SessionId, Zxid};
 use quorate_core::wire::client::{ConnectRequest, Create, Request};
 use quorate_core::wire::records::{Acl, Id, op, perm};
@@ -143,8 +144,8 @@ fn xids(mut bytes: &[u8]) -> Vec<i32> {
 /// the limit.
 fn is_length_error(why: Option<CloseReason>, len: i32) -> bool {
     match why {
-        Some(CloseReason::Limit { key, limit, asked, .. }) => {
-            (key, limit, asked as i64) == ("jute.maxbuffer", FRAME_MAX, i64::from(len))
+        Some(CloseReason::Limit { kind, limit, asked }) => {
+            (kind, limit, asked as i64) == (LimitKind::Request, FRAME_MAX, i64::from(len))
         }
         Some(CloseReason::Undecodable(_)) => len < 0,
         _ => false,

@@ -123,7 +123,7 @@ impl Endpoint {
         for action in self.out.actions() {
             match action {
                 Action::Send { payload, .. } => self.sent.extend_from_slice(self.out.bytes_of(payload)),
-                Action::Event(Event::Login(step)) => pending_step = Some(Step { nonce: self.nonce, ..step.clone() }),
+                Action::Login(step) => pending_step = Some(Step { nonce: self.nonce, ..step.clone() }),
                 Action::Close { .. } => self.closed = true,
                 _ => {}
             }
@@ -268,7 +268,7 @@ fn kerberos_initiator_sends_the_first_token() {
     ] {
         let mut ctx = Ctx { now: NOW, out: &mut out, passed: &mut passed };
         auth.on_link(link, &LinkEvent::Bytes(&bytes), &mut ctx);
-        let [Action::Event(Event::Login(step))] = out.actions() else { panic!("{:?}", out.actions()) };
+        let [Action::Login(step)] = out.actions() else { panic!("{:?}", out.actions()) };
         assert_eq!((&*step.token.0, step.before.is_none()), (driver_input.as_bytes(), bytes.is_empty()));
         out.clear();
         let answer = Answer::Continue(Token::from(answer.to_owned()));

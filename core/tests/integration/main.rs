@@ -8,7 +8,6 @@ mod disk;
 mod election_silence;
 mod front;
 mod logins;
-mod messages;
 mod prepare;
 mod quorum_replay;
 mod quorum_vectors;

@@ -40,7 +40,7 @@ const MODULES: &[(&str, Layers)] = &[
             "front/flow",
             "election front join quorum_auth zab",
             "checksums peer",
-            "internal machine memory",
+            "machine memory",
         ],
     ),
     (
@@ -102,7 +102,7 @@ const MODULES: &[(&str, Layers)] = &[
         "server/support",
         &[
             "args duration encoding exit history_report load_report position process server_history signals time_text version",
-            "internal logging text",
+            "logging memory_limit text",
             "input output progress time",
         ],
     ),
@@ -123,11 +123,10 @@ const MODULES: &[(&str, Layers)] = &[
     (
         "server/config",
         &[
-            "admin_address args console flags krb5 place problem system_properties",
+            "admin_address args console fast_detection flags krb5 place problem system_properties",
             "jaas members principals properties",
             "dynamic kerberos settings users",
             "gssapi inactive key",
-            "options",
             "build",
             "join logins own_certificate paths removed schemes tls",
             "data_dir membership table",
@@ -147,12 +146,9 @@ const MODULES: &[(&str, Layers)] = &[
             "link",
         ],
     ),
-    ("server/recording", &["codec images", "legacy", "format", "digest read", "writer", "parts samples"]),
+    ("server/recording", &["codec images", "old_headers", "format", "digest read", "writer", "parts samples"]),
     ("server/metrics", &["names window", "own", "exposition"]),
-    (
-        "server/daemon",
-        &["audit kerberos member_files memory visibility", "status", "events", "host", "http notify", "internal"],
-    ),
+    ("server/daemon", &["audit kerberos member_files memory visibility", "status", "events", "host", "http notify"]),
     (
         "server/console",
         &[

@@ -161,7 +161,7 @@ impl Files {
             {
                 return Ok(());
             }
-            DiskOp::ReadRange(..) | DiskOp::List(_) => false,
+            DiskOp::ReadRange(..) | DiskOp::Evict(_) | DiskOp::List(_) => false,
             _ => true,
         };
         let base = &self.dirs.base;
@@ -198,6 +198,7 @@ impl Files {
             DiskOp::FsyncDir(Dir::Base) => self.restore_id().and_then(|()| self.fsync_dir(Dir::Base)),
             DiskOp::FsyncDir(dir) => self.fsync_dir(*dir),
             DiskOp::ReadRange(name, at, length) => self.read(name, *at, *length),
+            DiskOp::Evict(name) => self.evict(name),
             DiskOp::List(dir) => self.list(*dir),
             DiskOp::Preserve { file, set, copy } => {
                 let path = self.path(file)?;
@@ -380,9 +381,6 @@ impl Files {
     }
 
     fn read(&mut self, name: &FileName, at: u64, length: u64) -> Result<DiskReply> {
-        if length == 0 {
-            return self.evict(name);
-        }
         if let Some(kind) = Compression::of(name) {
             return self.read_compressed(name, kind, at, length);
         }
@@ -420,7 +418,7 @@ impl Files {
         // This is only a hint, so a failure is harmless.
         #[cfg(target_os = "linux")]
         let _ = fadvise(&_file, 0, None, Advice::DontNeed);
-        Ok(DiskReply::Data(Bytes::new()))
+        Ok(DiskReply::Done)
     }
 
     /// Reads from a compressed snapshot. Continues with the nearest reader at or before offset `at`, or decompresses

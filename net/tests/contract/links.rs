@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use crate::world::{Seen, TIMEOUT, TestServer, client, loopback, read_all};
 use quorate_core::error::CloseReason;
+use quorate_core::error::Timeout;
 use quorate_core::event::{Action, AdminCommand, Halt, Outbox, Port};
 use quorate_net::{Bind, ExitReason, Limits, Ports};
 
@@ -129,7 +130,10 @@ fn only_a_learner_that_has_timed_out_is_reset() {
         let world = TestServer::with(ports, None, listen, move |seen, out| {
             if let Seen::Bytes(link, _) = seen {
                 out.send(*link, b"last words");
-                out.close(*link, if has_timed_out { CloseReason::Timeout("syncLimit") } else { CloseReason::Done });
+                out.close(
+                    *link,
+                    if has_timed_out { CloseReason::Timeout(Timeout::SilentLeader) } else { CloseReason::Done },
+                );
             }
         });
         let mut stream = client(world.listening(Port::Quorum));

@@ -53,9 +53,7 @@ impl Machine for ScriptedMachine {
         let seen = match input {
             Input::Tick => Seen::Tick,
             Input::Link { link, event: LinkEvent::Opened { port, remote } } => Seen::Opened(link, port, remote),
-            Input::Link { link, event: LinkEvent::Bytes(bytes) | LinkEvent::Messages { bytes, .. } } => {
-                Seen::Bytes(link, bytes.to_vec())
-            }
+            Input::Link { link, event: LinkEvent::Bytes(bytes) } => Seen::Bytes(link, bytes.to_vec()),
             Input::Link { event: LinkEvent::Proved { .. }, .. } => return,
             Input::Link { link, event: LinkEvent::Closed } => Seen::Closed(link),
             Input::Link { link, event: LinkEvent::Drained(n) } => Seen::Drained(link, n),

@@ -1,7 +1,7 @@
 //! Keeps a backup from taking the memory of a server on its machine (docs/backup.md#memory).
 
 use quorate_core::tree::memory::ZNODE_BYTES;
-use quorate_support::internal::memory_limit::available;
+use quorate_support::memory_limit::available;
 use quorate_support::text::size;
 use serde_json::Value;
 

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
+use quorate_core::backup::with_unlisted_files;
 use quorate_core::backup::{self, At, Candidates, Contents, File, LOCK, MANIFEST, Refusal, Restorer, Storage};
 use quorate_core::config::TtlForms;
 use quorate_core::ids::Zxid;
-use quorate_core::internal::with_unlisted_files;
 use quorate_core::tree::DataTree;
 use quorate_core::wire::txnlog::Record;
 use quorate_support::text;

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use quorate_client::admin::Method;
 use quorate_core::backup::{self, ErrorKind, Event, Frame, Job, Request, Settings, Store as _, Summary, check_usable};
+use quorate_core::backup::{Kinship, kinship};
 use quorate_core::ids::{Millis, Now, Zxid};
-use quorate_core::internal::{Kinship, kinship};
 use quorate_core::lineage::Evidence;
 use quorate_inspect::place;
 use quorate_support::output::print_line;

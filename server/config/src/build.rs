@@ -13,8 +13,8 @@ use quorate_net::{is_any, without_zone};
 use quorate_support::encoding;
 use quorate_support::input::{self, Limit};
 
+use crate::fast_detection;
 use crate::members::{self, MemberLine};
-use crate::options::Options;
 use crate::problem::{self, ConfigError, Origin, Problem};
 use crate::settings::Settings;
 use crate::system_properties::SystemProperties;
@@ -43,7 +43,6 @@ pub(super) enum MyId {
 /// The parsed values and the problems found so far, from which the configuration is built.
 pub(super) struct ConfigBuilder<'a> {
     pub(super) settings: Settings,
-    pub(super) options: Options,
     pub(super) members: Vec<MemberLine>,
     pub(super) warnings: Vec<String>,
     pub(super) problems: Vec<Problem>,
@@ -89,7 +88,7 @@ impl ConfigBuilder<'_> {
         let mut my_id = self.my_id(&data_dir);
         let joins = self.origins.contains_key("quorate.join");
         if joins {
-            match join_list.filter(|_| self.problems.is_empty()).map(|list| self.join(&list, listed.take(), my_id)) {
+            match join_list.filter(|_| self.problems.is_empty()).map(|list| self.join(list, listed.take(), my_id)) {
                 Some(Ok((sid, members))) => (my_id, listed) = (MyId::Is(sid), Some(members)),
                 Some(Err(what)) => self.problem("quorate.join", what),
                 None => {}
@@ -156,6 +155,7 @@ impl ConfigBuilder<'_> {
         peer.ensemble = ensemble.map(Configuration::new);
         peer.features.multi_address = s.multi_address;
         peer.features.lone_voter = !s.standalone_enabled;
+        self.warnings.extend(fast_detection::decide(&mut peer, self.origins.contains_key(fast_detection::KEY)));
         peer.seed = RandomState::new().build_hasher().finish();
         if !self.problems.is_empty() {
             return Err(ConfigError::invalid(self.problems));
@@ -164,6 +164,8 @@ impl ConfigBuilder<'_> {
         let [data_dir, data_log_dir] = [data_dir, data_log_dir].map(|dir| std::path::absolute(&dir).unwrap_or(dir));
         logins.keep_replay_cache_in(&data_dir);
         Ok(ServerConfig {
+            stateful_set: s.join.stateful_set(&peer),
+            memory: s.memory,
             peer,
             logins,
             client,

@@ -15,9 +15,6 @@ pub use crate::paths::VERSION_DIR;
 use crate::problem::{ConfigError, Problem};
 use crate::{ServerConfig, is_same_file};
 
-/// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
-const LOG_TARGET: &str = "quorate_server::data_dir";
-
 /// The subdirectory of `dataDir` for Quorate's own files.
 pub const SIDE_DIR: &str = "quorate";
 /// The file in [`VERSION_DIR`] that an offline restore creates first, and renames to its snapshot last.
@@ -62,7 +59,7 @@ pub fn prepare(config: &ServerConfig) -> Result<DirLock, ConfigError> {
     let mut claim = lock(&config.data_dir).map_err(|what| data_dir_error("dataDir", what))?;
     if let Err(e) = claim.track_restores(&DataDirs { log, ..DataDirs::under(&config.data_dir) }) {
         let side = config.data_dir.join(SIDE_DIR);
-        tracing::warn!(target: LOG_TARGET, "{}: cannot record whether version-2 was replaced: {e}", side.display());
+        tracing::warn!("{}: cannot record whether version-2 was replaced: {e}", side.display());
     }
     Ok(claim)
 }

@@ -8,40 +8,21 @@ use quorate_support::process::host_name;
 
 use crate::ServerConfig;
 use crate::build::{ConfigBuilder, MyId};
-use crate::options::Options;
-pub use crate::options::{ID, LIST, SIZE};
 use crate::problem::Origin;
+use crate::settings::join::first_label;
 
-/// Returns where the desired size comes from. By default it is the length of the list, which a pattern lacks.
-fn size_source(given: &Options, list: &MemberList) -> Option<SizeSource> {
-    let of_list = (!list.is_pattern()).then_some(SizeSource::Replicated { initial: list.entries().len() as u32 });
-    given.join_size.as_ref().map(|(source, _)| *source).or(of_list)
-}
-
-fn first_label(host: &str) -> &str {
-    host.split('.').next().unwrap_or(host)
-}
+/// The key of `--join`.
+pub const LIST: &str = "quorate.join";
+/// The key of `--size`.
+pub const SIZE: &str = "quorate.join.size";
+/// The key of `--id`.
+pub const ID: &str = "quorate.join.id";
 
 impl ServerConfig {
     /// Returns whether this server manages its own membership.
     #[must_use]
     pub fn joins(&self) -> bool {
-        Options::read(&self.properties).join_list.is_some()
-    }
-
-    pub(crate) fn join_options(&self, mut given: Options) -> Option<JoinOptions> {
-        let list = given.join_list.take()?;
-        let own =
-            Member { kind: MemberKind::Participant, ..self.peer.ensemble.as_ref()?.member(self.peer.sid)?.clone() };
-        Some(JoinOptions { size: size_source(&given, &list)?, list, own })
-    }
-
-    /// Returns the name of the StatefulSet whose replicas are the desired size, if there is one.
-    #[must_use]
-    pub fn stateful_set(&self) -> Option<String> {
-        let (SizeSource::External, named) = Options::read(&self.properties).join_size? else { return None };
-        let pod = first_label(self.peer.ensemble.as_ref()?.member(self.peer.sid)?.hosts().next()?);
-        Some(named.unwrap_or_else(|| pod.rsplit_once('-').map_or(pod, |(name, _)| name).to_owned()))
+        self.peer.join.is_some()
     }
 }
 
@@ -70,19 +51,35 @@ impl ConfigBuilder<'_> {
                 );
             }
         }
-        self.options.join_list.take()
+        self.settings.join.list.take()
     }
 
-    /// Returns this server's id, and the members that it starts with. Those are the `listed` server lines if they
-    /// include it. Otherwise they are observers, which stand in until the server has found its ensemble.
+    /// Returns this server's id, and the members that it starts with.
     pub(super) fn join(
         &mut self,
-        list: &MemberList,
+        list: MemberList,
         listed: Option<Ensemble>,
         my_id: MyId,
     ) -> Result<(Sid, Ensemble), String> {
-        let (sid, count) = (self.own_id(list, my_id)?, list.entries().len());
-        let size = match size_source(&self.options, list).ok_or("a pattern needs --size, or quorate.join.size")? {
+        let sid = self.own_id(&list, my_id)?;
+        let size = self.settings.join.size_source(&list).ok_or("a pattern needs --size, or quorate.join.size")?;
+        let members = self.first_members(&list, size, sid, listed)?;
+        let own = members.member(sid).map(|own| Member { kind: MemberKind::Participant, ..own.clone() });
+        self.settings.peer.join = own.map(|own| JoinOptions { list, own, size });
+        Ok((sid, members))
+    }
+
+    /// Returns the `listed` server lines if they include this server. Otherwise the members are observers, which stand
+    /// in until the server has found its ensemble.
+    fn first_members(
+        &mut self,
+        list: &MemberList,
+        size: SizeSource,
+        sid: Sid,
+        listed: Option<Ensemble>,
+    ) -> Result<Ensemble, String> {
+        let count = list.entries().len();
+        let size = match size {
             SizeSource::Replicated { initial } if initial as usize > count => {
                 return Err(format!("the size is {initial}, but the list has only {count} servers"));
             }
@@ -99,7 +96,7 @@ impl ConfigBuilder<'_> {
             self.warn(LIST, risk);
         }
         if let Some(listed) = listed.filter(|listed| listed.is_voter(sid)) {
-            return Ok((sid, listed));
+            return Ok(listed);
         }
         let (s, mut members) = (&self.settings, list.entries()[..count.min(size.max(sid.0) as usize)].to_vec());
         let address = |host: &Option<String>, port| {
@@ -115,7 +112,7 @@ impl ConfigBuilder<'_> {
                 (port, _) => member.client = address(&s.client_address, port),
             }
         }
-        Ok((sid, Ensemble { members, version: 0 }))
+        Ok(Ensemble { members, version: 0 })
     }
 
     /// Finds this server's position in the list, and checks it against the id of the data directory.
@@ -131,7 +128,7 @@ impl ConfigBuilder<'_> {
             entry.quorum.to_socket_addrs().is_ok_and(|mut all| all.any(|at| UdpSocket::bind((at.ip(), 0)).is_ok()))
         };
         let stored = if let MyId::Is(sid) = my_id { Some(sid) } else { None };
-        let given = self.options.join_id;
+        let given = self.settings.join.id;
         let found = given.or_else(|| only(&|entry| entry.hosts().any(is_named))).or_else(|| only(&is_local));
         match (found.or(stored), stored) {
             (None, _) => Err(format!(

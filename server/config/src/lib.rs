@@ -13,6 +13,7 @@ pub mod client_tls;
 pub mod console;
 pub mod data_dir;
 pub mod dynamic;
+mod fast_detection;
 pub mod flags;
 #[cfg(feature = "kerberos")]
 pub mod gssapi;
@@ -27,7 +28,6 @@ pub mod launch;
 pub mod logins;
 pub mod members;
 mod membership;
-mod options;
 mod own_certificate;
 pub mod paths;
 pub mod place;
@@ -64,6 +64,7 @@ use self::launch::{Applied, Launch};
 use self::members::MemberLine;
 use self::problem::{ConfigError, Origin, Problem};
 use self::settings::Settings;
+use self::settings::memory::MemorySettings;
 use self::system_properties::SystemProperties;
 
 /// The complete, validated configuration of one server.
@@ -110,6 +111,10 @@ pub struct ServerConfig {
     /// The dynamic configuration file says that this server was removed. It runs only if the ensemble has added it
     /// again.
     pub was_removed: bool,
+    /// The name of the StatefulSet whose replicas are the desired size, if there is one.
+    pub stateful_set: Option<String>,
+    /// The values of `quorate.memory.*`, from which the budget follows when the memory limit changes.
+    pub memory: MemorySettings,
     /// The path of the configuration file, if there is one.
     pub file: Option<PathBuf>,
     /// The text of the configuration file with secrets redacted, or `None` if there is no file.
@@ -201,7 +206,7 @@ pub fn krb5_conf(file: Option<&Path>) -> Option<String> {
     reader.assigned.into_values().find(|a| a.key.name == krb5::KEY && !a.value.is_empty()).map(|a| a.value)
 }
 
-/// Builds a configuration from ZooKeeper's legacy arguments: `<clientPort> <dataDir> [tickTime] [maxClientCnxns]`.
+/// Builds a configuration from ZooKeeper's other form of arguments: `<clientPort> <dataDir> [tickTime] [maxClientCnxns]`.
 pub fn from_arguments(arguments: &[String], environment: &Environment) -> Result<ServerConfig, ConfigError> {
     from_arguments_with(arguments, environment, &[])
 }
@@ -466,10 +471,8 @@ impl ConfigReader {
         }
         // A misspelt key may explain an error about a missing key, so the suggestions are reported with the errors.
         let suggestions = std::mem::take(&mut self.unknown.suggestions);
-        let memory = settings.memory;
         let input = build::ConfigBuilder {
             settings,
-            options: options::Options::read(&properties),
             members: self.members.into_values().collect(),
             warnings: self.warnings,
             problems,
@@ -483,13 +486,11 @@ impl ConfigReader {
             ensemble_problems: Vec::new(),
             starts_server: self.starts_server,
         };
-        let leader_timeout_ms = input.options.leader_timeout_ms;
         let mut config = input.build().map_err(|mut e| {
             e.problems.extend(suggestions.into_iter().map(Problem::new));
             e
         })?;
-        memory.apply(&mut config);
-        config.warnings.extend(options::fast_detection_warning(leader_timeout_ms, &config.peer));
+        config.memory.apply(&mut config);
         Ok(config)
     }
 }

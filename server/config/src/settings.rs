@@ -1,6 +1,7 @@
 //! The parsed values of all keys, before they are checked against each other.
 
 pub(crate) mod http;
+pub(crate) mod join;
 pub(crate) mod logins;
 pub mod memory;
 
@@ -8,6 +9,7 @@ use quorate_core::config::{MemberKind, PeerConfig};
 use quorate_tls::TlsSettings;
 
 use self::http::HttpSettings;
+use self::join::JoinSettings;
 use self::logins::LoginSettings;
 use self::memory::MemorySettings;
 use crate::DEFAULT_RECORD_MIB;
@@ -101,6 +103,8 @@ pub struct Settings {
     pub record: Option<String>,
     /// The value of `quorate.recordSize`, in MiB.
     pub record_mib: i64,
+    /// The values of `quorate.join*`.
+    pub join: JoinSettings,
     /// The values of `quorate.memory.*`.
     pub memory: MemorySettings,
     /// The values of the SASL and Kerberos keys.
@@ -112,7 +116,7 @@ pub struct Settings {
 impl Default for Settings {
     fn default() -> Self {
         Self {
-            peer: PeerConfig { slow_request_ms: 1000, ..PeerConfig::default() },
+            peer: PeerConfig::default(),
             data_dir: None,
             data_log_dir: None,
             client_port: 0,
@@ -155,6 +159,7 @@ impl Default for Settings {
             legacy_date: false,
             record: None,
             record_mib: DEFAULT_RECORD_MIB,
+            join: JoinSettings::default(),
             memory: MemorySettings::default(),
             logins: LoginSettings::default(),
             http: HttpSettings::default(),

@@ -4,7 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use quorate_core::config::{Ensemble, PeerConfig};
-use quorate_core::internal::{MEMBERS_FILE, stored_members, with_forced_members};
+use quorate_core::disk::{MEMBERS_FILE, stored_members, with_forced_members};
 use quorate_support::input::{self, Limit};
 
 use crate::data_dir::SIDE_DIR;

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use quorate_client::paths;
 use quorate_core::ids::Zxid;
 use quorate_core::tree::NodeRef;
-use quorate_daemon::memory::internal::Reservation;
+use quorate_daemon::memory::Reservation;
 use serde_json::{Value, json};
 
 use crate::caller::Caller;

@@ -48,8 +48,7 @@ use quorate_client::health::report::{DiskUsage, ServerStatus};
 use quorate_config::ServerConfig;
 use quorate_core::ids::{Millis, Sid};
 use quorate_daemon::http::{ConnectionHandler, ConsoleHandler, QueryClient, QueryError, Stream};
-use quorate_daemon::internal::account_of;
-use quorate_daemon::memory::internal::{Account, Budget, Reservation};
+use quorate_daemon::memory::{Account, Budget, Reservation};
 use quorate_daemon::status::peer::PeerStatusProvider;
 use quorate_net::Remote;
 use quorate_support::logging;
@@ -203,7 +202,7 @@ pub struct Console(Arc<Shared>);
 impl Console {
     /// Starts the console for the server that the given handles are connected to.
     pub fn new(config: Arc<ServerConfig>, querier: QueryClient, remote: Remote) -> io::Result<Self> {
-        let memory = account_of(&querier);
+        let memory = Arc::clone(querier.memory());
         let shared = Arc::new(Shared {
             config,
             bodies: Budget::new(&memory, 1, request::UPLOADS_MAX),

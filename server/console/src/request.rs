@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 pub(super) use quorate_daemon::http::Request;
 use quorate_daemon::http::Upload;
-use quorate_daemon::memory::internal::{Budget, Reservation};
+use quorate_daemon::memory::{Budget, Reservation};
 use quorate_support::encoding;
 use serde::de::DeserializeOwned;
 

@@ -9,7 +9,6 @@ use quorate_config::data_dir::VERSION_DIR;
 use quorate_core::disk::inspect::{log_zxid, snapshot_zxid};
 use quorate_core::event::{Health, Role};
 use quorate_core::ids::Millis;
-use quorate_core::internal::{file_status, leader_timeout};
 use quorate_core::peer::View;
 use quorate_daemon::http::format_response;
 use quorate_daemon::status::peer::PeerStatusProvider;
@@ -104,10 +103,12 @@ pub(super) fn local_status(shared: &Shared) -> ApiResult<ServerStatus> {
                 budget_bytes: Some(peer.config().limits.memory.tree_bytes).filter(|bytes| *bytes > 0),
             },
             tick_ms: Some(peer.config().timing.tick_ms),
-            leader_timeout: leader_timeout(peer).map(|(ms, cause)| LeaderTimeout { ms, cause: cause.to_owned() }),
+            leader_timeout: peer
+                .leader_timeout_and_cause()
+                .map(|(ms, cause)| LeaderTimeout { ms, cause: cause.to_owned() }),
             // An fsync that hangs is in no percentile yet.
             fsync_ms: Some(peer.log_lag_ms(source.now)).filter(|ms| *ms >= HUNG_FSYNC_MS),
-            files: Some(file_status(peer)),
+            files: Some(peer.file_status()),
             join: peer.join_status(),
             ..ServerStatus::default()
         }

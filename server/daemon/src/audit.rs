@@ -13,9 +13,6 @@ use quorate_core::wire::records::{Acl, perm};
 use quorate_support::logging::{TARGET, escaped};
 use tracing::{error, info};
 
-/// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
-const LOG_TARGET: &str = "quorate_server::audit";
-
 /// The maximum number of characters of a user name that are logged.
 const NAME_MAX: usize = 200;
 /// The maximum number of digest user names in one line. Any client can invent them, and a multi repeats them for each
@@ -60,7 +57,7 @@ fn http_request(audited: bool, user: &str, ip: IpAddr, operation: &str, of: (&st
     if audited {
         info!(target: TARGET, "{}", line(&values));
     } else {
-        info!(target: LOG_TARGET, "{}", line(&values));
+        info!("{}", line(&values));
     }
 }
 
@@ -74,7 +71,7 @@ pub(crate) fn four_letter(audited: bool, word: [u8; 4], sender: Option<IpAddr>, 
     match (audited, accepted) {
         (true, true) => info!(target: TARGET, "{line}"),
         (true, false) => error!(target: TARGET, "{line}"),
-        (false, _) => info!(target: LOG_TARGET, "{line}"),
+        (false, _) => info!("{line}"),
     }
 }
 

@@ -11,9 +11,6 @@ use tracing::{debug, error, info, warn};
 use crate::audit;
 use crate::status::four_letter::{operation, peer_state};
 
-/// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
-const LOG_TARGET: &str = "quorate_server::events";
-
 /// The maximum number of log lines about connections per second, so that hostile clients cannot fill the disk with log
 /// output.
 const LINES_PER_SECOND: u32 = 50;
@@ -42,7 +39,7 @@ impl EventLog {
         let second = mono_ms / SECOND;
         if second != self.second {
             if self.suppressed > 0 {
-                warn!(target: LOG_TARGET, "suppressed {} log lines about connections because of the rate limit", self.suppressed);
+                warn!("suppressed {} log lines about connections because of the rate limit", self.suppressed);
             }
             self.second = second;
             self.lines = 0;
@@ -60,7 +57,7 @@ impl EventLog {
         if self.may_write(mono_ms) {
             let other = remote.map_or_else(|| "(already disconnected)".to_owned(), |remote| format!("/{remote}"));
             let port = if port == Port::Client { "client" } else { "server" };
-            warn!(target: LOG_TARGET, "TLS handshake failed with {port} {other}: {why}");
+            warn!("TLS handshake failed with {port} {other}: {why}");
         }
     }
 
@@ -68,18 +65,18 @@ impl EventLog {
     pub fn write(&mut self, mono_ms: Millis, event: &Event) {
         match event {
             Event::Recovered { last_logged, applied, accepted_epoch, current_epoch, health } => {
-                info!(target: LOG_TARGET,
+                info!(
                     "recovered: last logged zxid {last_logged}, applied {applied}, acceptedEpoch {accepted_epoch:#x}, currentEpoch \
                      {current_epoch:#x}, {health:?}"
                 )
             }
             Event::RoleChanged { role, epoch } => role_changed(*role, *epoch),
             Event::ElectionStarted { round, zxid, .. } => {
-                info!(target: LOG_TARGET, "New election. My id = {}, proposed zxid={zxid}, round {round}", self.sid);
+                info!("New election. My id = {}, proposed zxid={zxid}, round {round}", self.sid);
             }
             Event::Elected { leader, took_ms } => {
                 let state = if *leader == self.sid { "LEADING" } else { "FOLLOWING" };
-                info!(target: LOG_TARGET, "{state} - LEADER ELECTION TOOK - {took_ms} MS, leader {leader}");
+                info!("{state} - LEADER ELECTION TOOK - {took_ms} MS, leader {leader}");
             }
             Event::SyncChosen { learner, kind, from, to } => {
                 let kind = match kind {
@@ -87,41 +84,43 @@ impl EventLog {
                     SyncKind::Trunc => "TRUNC",
                     SyncKind::Snap => "SNAP",
                 };
-                info!(target: LOG_TARGET, "Sending {kind} to learner {learner}: peer last zxid {from}, to {to}");
+                info!("Sending {kind} to learner {learner}: peer last zxid {from}, to {to}");
             }
             Event::Established { epoch, last_logged } => {
-                info!(target: LOG_TARGET, "Have quorum of supporters; epoch {epoch:#x}, last zxid {last_logged}");
-                info!(target: LOG_TARGET, "Peer state changed: leading - broadcast");
+                info!("Have quorum of supporters; epoch {epoch:#x}, last zxid {last_logged}");
+                info!("Peer state changed: leading - broadcast");
             }
             Event::UpToDate { epoch, applied } => {
-                info!(target: LOG_TARGET, "Learner received UPTODATE message: epoch {epoch:#x}, zxid {applied}")
+                info!("Learner received UPTODATE message: epoch {epoch:#x}, zxid {applied}")
             }
-            Event::TreeReplaced { zxid, .. } => info!(target: LOG_TARGET, "Loaded the data tree, zxid {zxid}"),
-            Event::Truncated(zxid) => warn!(target: LOG_TARGET, "Truncating log to get in sync with the leader {zxid}"),
+            Event::TreeReplaced { zxid, .. } => info!("Loaded the data tree, zxid {zxid}"),
+            Event::Truncated(zxid) => warn!("Truncating log to get in sync with the leader {zxid}"),
             Event::SnapshotTaken { zxid, bytes, took_ms } => {
-                info!(target: LOG_TARGET, "Snapshotting: {zxid} to snapshot.{:x}: {bytes} bytes, took {took_ms}ms", zxid.0);
+                info!("Snapshotting: {zxid} to snapshot.{:x}: {bytes} bytes, took {took_ms}ms", zxid.0);
             }
             Event::SessionExpired { session, timeout_ms, .. } => {
-                info!(target: LOG_TARGET, "Expiring session {session}, timeout of {timeout_ms}ms exceeded");
+                info!("Expiring session {session}, timeout of {timeout_ms}ms exceeded");
             }
             Event::DigestMismatch { zxid, ours, theirs } => {
-                error!(target: LOG_TARGET, "Digests are not matching. Zxid: {zxid}, local tree digest {ours}, digest in the transaction \
-                     {theirs}");
+                error!(
+                    "Digests are not matching. Zxid: {zxid}, local tree digest {ours}, digest in the transaction \
+                     {theirs}"
+                );
             }
-            Event::FsyncTook(ms) if *ms > self.fsync_warning_ms => warn!(target: LOG_TARGET,
+            Event::FsyncTook(ms) if *ms > self.fsync_warning_ms => warn!(
                 "fsync-ing the write ahead log in the log writer thread took {ms}ms which will adversely effect \
                  operation latency. See the ZooKeeper troubleshooting guide"
             ),
             Event::SlowRequest { session, client, op, took_ms } if self.may_write(mono_ms) => {
                 let what = op.map_or("request", operation);
-                warn!(target: LOG_TARGET, "slow request: {what} of session {session} from /{client} took {took_ms}ms");
+                warn!("slow request: {what} of session {session} from /{client} took {took_ms}ms");
             }
             Event::LoginRefused { remote, why, count } => {
                 let more = match count {
                     1 => String::new(),
                     count => format!(" ({count} failures from this address since the last report)"),
                 };
-                warn!(target: LOG_TARGET, "cannot authenticate /{remote}: {why}{more}");
+                warn!("cannot authenticate /{remote}: {why}{more}");
             }
             Event::Audited(audited) => audit::write(audited),
             Event::LinkClosed { link, remote, sid, why } if *why != CloseReason::Done && self.may_write(mono_ms) => {
@@ -132,68 +131,64 @@ impl EventLog {
                 };
                 match why {
                     CloseReason::Timeout(_) | CloseReason::Replaced => {
-                        info!(target: LOG_TARGET, "Closing connection with {other}: {why}")
+                        info!("Closing connection with {other}: {why}")
                     }
-                    _ => warn!(target: LOG_TARGET, "Closing connection with {other}: {why}"),
+                    _ => warn!("Closing connection with {other}: {why}"),
                 }
             }
             // Observers alone only stand in for the members that a server with `--join` has yet to find.
             Event::MembersInForce { version: 0, text } if !String::from_utf8_lossy(text).contains(":participant") => {}
             Event::MembersInForce { version, text } => {
                 let members = String::from_utf8_lossy(text);
-                info!(target: LOG_TARGET, "configuration {version:x} is now active:");
-                members
-                    .lines()
-                    .filter(|line| !line.starts_with("version="))
-                    .for_each(|line| info!(target: LOG_TARGET, "    {line}"));
+                info!("configuration {version:x} is now active:");
+                members.lines().filter(|line| !line.starts_with("version=")).for_each(|line| info!("    {line}"));
             }
             Event::MembersInherited(Some(text)) => {
-                warn!(target: LOG_TARGET,
+                warn!(
                     "found an unfinished reconfiguration that ZooKeeper started; to elect a leader, this server \
                      also needs a quorum of these proposed members:"
                 );
-                String::from_utf8_lossy(text).lines().for_each(|line| warn!(target: LOG_TARGET, "    {line}"));
+                String::from_utf8_lossy(text).lines().for_each(|line| warn!("    {line}"));
             }
-            Event::ConnectionsKept { connections, resent, pause_ms } => info!(target: LOG_TARGET,
+            Event::ConnectionsKept { connections, resent, pause_ms } => info!(
                 "kept {connections} client connections through a leader change of {pause_ms} ms, and resent {resent} requests"
             ),
-            Event::ConnectionsNotKept { connections, reason } => warn!(target: LOG_TARGET,
-                "closed {connections} client connections that could not be kept through a leader change: {}", reason.name()
+            Event::ConnectionsNotKept { connections, reason } => warn!(
+                "closed {connections} client connections that could not be kept through a leader change: {}",
+                reason.name()
             ),
             Event::PreVote { leader, timeout_ms, suspected_ms, .. } if suspected_ms * 4 < *timeout_ms => {
-                info!(target: LOG_TARGET,
-                    "missing heartbeats (timeout {timeout_ms} ms); asking whether server {leader} still leads"
-                )
+                info!("missing heartbeats (timeout {timeout_ms} ms); asking whether server {leader} still leads")
             }
-            Event::LeavesSlowDisk(lag_ms) => warn!(target: LOG_TARGET,
+            Event::LeavesSlowDisk(lag_ms) => warn!(
                 "transferring leadership, because the log is {lag_ms} ms behind the quorum; check this server's disk"
             ),
-            Event::TimersResumed { epoch, sessions, .. } => info!(target: LOG_TARGET,
-                "the leader of epoch {epoch} is back; continuing its timers of {sessions} idle sessions"
-            ),
-            Event::Join(step) => info!(target: LOG_TARGET, "{step}"),
-            Event::Warning(text) => warn!(target: LOG_TARGET, "{text}"),
-            Event::Error(text) => error!(target: LOG_TARGET, "{text}"),
-            other => debug!(target: LOG_TARGET, "{other:?}"),
+            Event::TimersResumed { epoch, sessions, .. } => {
+                info!("the leader of epoch {epoch} is back; continuing its timers of {sessions} idle sessions")
+            }
+            Event::Join(step) => info!("{step}"),
+            Event::Warning(text) => warn!("{text}"),
+            Event::Error(text) => error!("{text}"),
+            other => debug!("{other:?}"),
         }
     }
 }
 
 fn role_changed(role: Role, epoch: i64) {
     match role {
-        Role::Looking => info!(target: LOG_TARGET, "LOOKING"),
-        Role::Leading => info!(target: LOG_TARGET, "LEADING"),
-        Role::Following => info!(target: LOG_TARGET, "FOLLOWING"),
-        Role::Observing => info!(target: LOG_TARGET, "OBSERVING"),
+        Role::Looking => info!("LOOKING"),
+        Role::Leading => info!("LEADING"),
+        Role::Following => info!("FOLLOWING"),
+        Role::Observing => info!("OBSERVING"),
         Role::ReadOnly => {
-            info!(target: LOG_TARGET, "Read-only server started: there is no quorum, so this server serves only reads")
+            info!("Read-only server started: there is no quorum, so this server serves only reads")
         }
-        Role::Recovering | Role::Standalone => info!(target: LOG_TARGET, "{}", role.name()),
+        Role::Recovering | Role::Standalone => info!("{}", role.name()),
     }
     if let Some(state) = peer_state(role)
         && role != Role::Leading
     {
-        info!(target: LOG_TARGET, "Peer state changed: {}, epoch {epoch:#x}", state.replace("broadcast", "synchronization"));
+        info!("Peer state changed: {}, epoch {epoch:#x}", state.replace("broadcast", "synchronization"));
     }
 }
 

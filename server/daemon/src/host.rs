@@ -31,9 +31,6 @@ use crate::status::history::History;
 use crate::status::listing::{RunningQuery, WordResponder};
 use crate::status::peer::PeerStatusProvider;
 
-/// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
-const LOG_TARGET: &str = "quorate_server::host";
-
 /// The interval between two progress messages while the server loads its data at startup.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -216,7 +213,7 @@ impl ServerHost {
 
     /// Lets the hosts of the active configuration authenticate as servers, and also those that `--join` lists.
     fn admit_hosts(&mut self, version: i64, active: &[u8]) {
-        let listed = self.config.peer_options().join.map(|join| join.list.entries().to_vec()).unwrap_or_default();
+        let listed = self.config.peer.join.clone().map(|join| join.list.entries().to_vec()).unwrap_or_default();
         let text = [Ensemble { members: listed, version }.text().as_bytes(), b"\n", active].concat();
         self.config.tls.members(&text);
         if let Some(gssapi_queue) = &mut self.gssapi_queue {
@@ -237,7 +234,7 @@ impl ServerHost {
         if let Some((file, read, all)) = machine.peer.recovering() {
             self.next_progress_at = Instant::now() + PROGRESS_INTERVAL;
             let of = all.map_or_else(String::new, |all| format!(" of {}", all >> 20));
-            info!(target: LOG_TARGET, "reading {file}: {}{of} MiB", read >> 20);
+            info!("reading {file}: {}{of} MiB", read >> 20);
         }
     }
 
@@ -326,7 +323,7 @@ impl Host<Recorded> for ServerHost {
         }
         if refused {
             let name = String::from_utf8_lossy(&word);
-            warn!(target: LOG_TARGET,
+            warn!(
                 "refused {name}: authentication is enforced, so 4lw.commands.whitelist must name {name}; * does not include it"
             );
             return FourLetterReply { text: four_letter::refusal(word), command: None };
@@ -423,9 +420,9 @@ impl Host<Recorded> for ServerHost {
 
     fn listening(&mut self, port: Port, address: SocketAddr) {
         match port {
-            Port::Client => info!(target: LOG_TARGET, "binding to port {address}"),
-            Port::Election => info!(target: LOG_TARGET, "Election port bind: {address}"),
-            Port::Quorum => info!(target: LOG_TARGET, "Listening for learners on {address}"),
+            Port::Client => info!("binding to port {address}"),
+            Port::Election => info!("Election port bind: {address}"),
+            Port::Quorum => info!("Listening for learners on {address}"),
         }
         if let Some(callback) = &mut self.on_listening {
             callback(port, address);

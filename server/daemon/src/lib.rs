@@ -7,7 +7,6 @@ pub mod audit;
 pub mod events;
 pub mod host;
 pub mod http;
-pub mod internal;
 pub mod kerberos;
 pub mod member_files;
 pub mod memory;

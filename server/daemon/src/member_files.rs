@@ -7,13 +7,11 @@ use std::thread::{self, JoinHandle};
 use quorate_config::ServerConfig;
 use quorate_config::dynamic::DynamicFiles;
 use quorate_config::stored::ServerLines;
+use quorate_core::Ensemble;
 use quorate_core::event::Event;
 use quorate_core::ids::Epoch;
-use quorate_core::internal::bypasses;
+use quorate_core::peer::bypasses;
 use tracing::warn;
-
-/// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
-const LOG_TARGET: &str = "quorate_server::member_files";
 
 /// A membership event that the writer thread must record in the files.
 enum MembershipEvent {
@@ -42,7 +40,7 @@ impl MemberFiles {
                 if let MembershipEvent::Active(_, text) = update
                     && let Err(e) = lines.write(&text)
                 {
-                    warn!(target: LOG_TARGET,
+                    warn!(
                         "cannot write the server lines: {e}. Only leaving --join needs them; restart the server first"
                     );
                 }
@@ -58,7 +56,8 @@ impl MemberFiles {
             let written = match update {
                 // The next start must look for the missing servers again (docs/membership.md#two-ensembles).
                 MembershipEvent::Active(version, text)
-                    if *recovered.get_or_insert(version) == version && bypasses(sid, &text, &lines) =>
+                    if *recovered.get_or_insert(version) == version
+                        && Ensemble::read(&text).is_some_and(|active| bypasses(sid, &active, &lines)) =>
                 {
                     Ok(())
                 }
@@ -68,7 +67,7 @@ impl MemberFiles {
                 MembershipEvent::EpochStarted(epoch) => files.term_begins(epoch),
             };
             if let Err(e) = written {
-                warn!(target: LOG_TARGET,
+                warn!(
                     "cannot write the dynamic configuration files: {e}. The transaction log has the current \
                      members, but zoo.cfg is out of date: make zoo.cfg and its directory writable for the \
                      server's user, then restart the server"

@@ -1,8 +1,10 @@
 //! The shares of the memory limit that responses of the admin port and the four-letter words may take (docs/limits.md).
 
-pub mod internal;
+mod account;
 
 use quorate_config::ServerConfig;
+
+pub use self::account::{Account, Budget, Reservation};
 
 /// The memory limit that is assumed if the real one is unknown, in bytes.
 const ASSUMED_LIMIT: u64 = 2 << 30;

@@ -24,9 +24,6 @@ use crate::host::ServerHost;
 
 use crate::host::EventListener;
 
-/// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
-const LOG_TARGET: &str = "quorate_server::notify";
-
 /// The interval between two attempts to send what the service manager has not accepted.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -79,7 +76,10 @@ impl ServiceManager {
         match open(&name) {
             Ok((socket, address)) => Self(Some(Arc::new(Channel { socket, address, unsent: Mutex::default() }))),
             Err(e) => {
-                warn!(target: LOG_TARGET, "cannot open NOTIFY_SOCKET={}: {e}; the service manager will not receive readiness notifications", name.display());
+                warn!(
+                    "cannot open NOTIFY_SOCKET={}: {e}; the service manager will not receive readiness notifications",
+                    name.display()
+                );
                 Self::default()
             }
         }
@@ -96,7 +96,7 @@ impl ServiceManager {
         if let Err(e) = channel.send(&mut unsent)
             && !unsent.is_retrying
         {
-            warn!(target: LOG_TARGET, "cannot notify the service manager: {e}; trying again until it accepts");
+            warn!("cannot notify the service manager: {e}; trying again until it accepts");
             let channel = Arc::clone(channel);
             unsent.is_retrying = thread::Builder::new().name("notify".into()).spawn(move || channel.retry()).is_ok();
         }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use quorate_core::config::TtlForms;
 use quorate_core::disk::inspect::Finding;
 use quorate_core::ids::{Millis, Zxid};
-use quorate_core::internal::Replay;
+use quorate_core::tree::Replay;
 use quorate_core::tree::{DataTree, DigestCheck};
 use quorate_core::wire::snapshot::{SnapSink, StreamDecoder, Trailer};
 use quorate_core::wire::txn::TxnDigest;

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use quorate_core::disk::inspect::{log_zxid, snapshot_zxid};
 use quorate_core::ids::{Epoch, SessionId, Zxid};
-use quorate_core::internal::is_restored;
+use quorate_core::join::is_restored;
 use quorate_core::mutant::Mutants;
 use quorate_core::tree::{Applied, DataTree, NodeRef};
 use quorate_core::wire::opcode::{Opcode, WriteOp};

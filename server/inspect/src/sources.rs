@@ -4,9 +4,9 @@ use std::fs;
 use std::io::{ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
 
+use quorate_core::disk::StoredState;
 use quorate_core::disk::inspect::{self, LogCheck, renamed_log, renamed_snapshot};
 use quorate_core::ids::Zxid;
-use quorate_core::internal::StoredState;
 use quorate_core::wire::txnlog;
 use quorate_net::DataDirs;
 use quorate_support::input::{self, Limit};

@@ -2,8 +2,6 @@
 
 use quorate_core::failover::Fallback;
 use quorate_core::ids::Now;
-use quorate_core::internal::{backup_memory, memory_account};
-use quorate_core::internal::{file_status, has_slow_disk, leader_timeout_ms};
 use quorate_core::peer::{Peer, View};
 use quorate_core::wire::records::op;
 
@@ -56,7 +54,7 @@ pub fn overload_metrics(peer: &Peer, view: &View) -> Vec<Extra> {
     let stats = front.stats();
     let used = [
         ("quorate_memory_tree_bytes", peer.tree().memory_estimate()),
-        ("quorate_memory_backup_bytes", backup_memory(peer.tree())),
+        ("quorate_memory_backup_bytes", peer.tree().estimate_without_values()),
         ("quorate_client_output_bytes", front.buffered_output() as u64),
         ("quorate_client_input_bytes", front.buffered_input() as u64),
         ("quorate_watch_bytes", peer.watches().bytes() as u64),
@@ -76,7 +74,7 @@ pub fn overload_metrics(peer: &Peer, view: &View) -> Vec<Extra> {
         ("quorate_reply_buffer_waits_total", stats.buffer_waits),
         ("quorate_evicted_connections_total", stats.evicted),
     ];
-    let account = memory_account(peer).into_iter().flat_map(|account| {
+    let account = peer.memory_account().into_iter().flat_map(|account| {
         [
             ("quorate_memory_account_bytes", account.held as u64),
             ("quorate_memory_account_limit_bytes", account.size as u64),
@@ -119,8 +117,8 @@ pub fn stall_metrics(peer: &Peer, now: Now) -> Vec<Extra> {
     let all = [
         ("quorate_log_lag_ms", peer.log_lag_ms(now)),
         ("quorate_fast_detection", peer.has_fast_detection().into()),
-        ("quorate_leader_timeout_ms", leader_timeout_ms(peer).unwrap_or(0)),
-        ("quorate_slow_disk", has_slow_disk(peer, now.mono_ms).into()),
+        ("quorate_leader_timeout_ms", peer.leader_timeout_ms().unwrap_or(0)),
+        ("quorate_slow_disk", peer.has_slow_disk(now.mono_ms).into()),
     ];
     let shown = all.into_iter().filter(|_| peer.config().ensemble.is_some());
     shown.map(|(name, n)| Extra { name, kind: "gauge", value: MetricValue::Whole(n) }).collect()
@@ -129,7 +127,7 @@ pub fn stall_metrics(peer: &Peer, now: Now) -> Vec<Extra> {
 /// Returns the metrics of the checksums between servers, and of the checks and repairs of the data files.
 #[must_use]
 pub fn integrity_metrics(peer: &Peer, checksum_mismatches: u64) -> Vec<Extra> {
-    let files = file_status(peer);
+    let files = peer.file_status();
     let all = [
         ("quorate_checksum_mismatches_total", "counter", whole(checksum_mismatches)),
         ("quorate_scrubs_total", "counter", whole(files.passes)),

@@ -3,12 +3,8 @@
 //! It covers the kind of each action, its numbers, and the bytes that it sends or writes. It does not cover message
 //! texts.
 
-use std::fmt::{self, Write as _};
-
 use quorate_core::error::CloseReason;
 use quorate_core::event::{Action, DiskOp, Event, Halt, Lane, Outbox};
-
-use crate::format::FORMAT;
 
 /// A rolling hash of a server's actions. A replay compares it with the recorded value to detect divergence.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -59,13 +55,8 @@ impl Digest {
         last[..rest.len()].copy_from_slice(rest);
         self.number(u64::from_le_bytes(last));
     }
-    /// Hashes the actions of one step, as the current format specifies.
+    /// Hashes the actions of one step.
     pub fn actions(&mut self, out: &Outbox) {
-        self.actions_in_format(FORMAT, out);
-    }
-
-    /// Hashes the actions of one step, as format version `format` specifies.
-    pub fn actions_in_format(&mut self, format: u8, out: &Outbox) {
         for action in out.actions() {
             match action {
                 Action::Send { link, payload } => {
@@ -74,13 +65,16 @@ impl Digest {
                 }
                 Action::Disk { lane, ticket, op } => {
                     self.numbers(&[if *lane == Lane::Log { 2 } else { 3 }, ticket.0]);
-                    self.disk(format, op);
+                    self.disk(op);
                 }
-                Action::Event(Event::Login(step)) => {
+                Action::Login(step) => {
                     self.numbers(&[8, step.link.0]);
                     self.bytes(&step.token.0);
                 }
-                other if format < 4 => self.debug_text(format, other),
+                Action::Rebind { port, address } => {
+                    self.numbers(&[32, *port as u64]);
+                    self.bytes(address.as_bytes());
+                }
                 Action::Listen(port) => self.numbers(&[9, *port as u64]),
                 Action::Unlisten(port) => self.numbers(&[10, *port as u64]),
                 Action::Connect { link, port, address } => {
@@ -94,7 +88,7 @@ impl Digest {
                 Action::Halt(halt) => {
                     self.numbers(&[16, (*halt == Halt::Shutdown).into(), matches!(halt, Halt::Disk(_)).into()]);
                 }
-                Action::Event(event) => _ = self.event(event),
+                Action::Event(event) => self.event(event),
             }
         }
     }
@@ -107,16 +101,12 @@ impl Digest {
         numbers.iter().for_each(|n| self.number(n.cast_unsigned()));
     }
 
-    /// Hashes the kind and the numbers of an event. Returns false for an event that the digest does not cover.
+    /// Hashes the kind and the numbers of an event.
     ///
     /// This list is part of the format. It omits warnings, the events that depend on logging settings, and all events
     /// added later.
-    fn event(&mut self, event: &Event) -> bool {
+    fn event(&mut self, event: &Event) {
         match event {
-            Event::PortMoves { port, address, .. } => {
-                self.signed(&[32, *port as i64]);
-                self.bytes(address.as_bytes());
-            }
             Event::Recovered { last_logged, applied, accepted_epoch, current_epoch, health, .. } => {
                 self.signed(&[33, last_logged.0, applied.0, *accepted_epoch, *current_epoch, *health as i64]);
             }
@@ -157,25 +147,11 @@ impl Digest {
             Event::LoginRefused { count, .. } => self.numbers(&[58, *count]),
             Event::FsyncTook(ms) => self.signed(&[59, *ms]),
             Event::LinkClosed { link, why, .. } => self.numbers(&[60, link.0, close_kind(why)]),
-            _ => return false,
-        }
-        true
-    }
-
-    /// Formats 2 and 3 hash the `Debug` text of the actions and events that their releases had.
-    fn debug_text(&mut self, format: u8, action: &Action) {
-        let existed = match action {
-            Action::Event(Event::MembersProposed(_) | Event::MembersInForce { .. }) => format == 3,
-            Action::Event(event) => matches!(event, Event::Warning(_)) || Self::new().event(event),
-            _ => true,
-        };
-        if existed {
-            self.number(4);
-            let _ = write!(self, "{action:?}");
+            _ => {}
         }
     }
 
-    fn disk(&mut self, format: u8, op: &DiskOp) {
+    fn disk(&mut self, op: &DiskOp) {
         match op {
             DiskOp::WriteAt(name, at, bytes) => {
                 self.numbers(&[5, name.dir as u64]);
@@ -186,10 +162,6 @@ impl Digest {
             DiskOp::Fsync(name) => {
                 self.numbers(&[6, name.dir as u64]);
                 self.bytes(name.name.as_bytes());
-            }
-            other if format < 4 => {
-                self.number(7);
-                let _ = write!(self, "{other:?}");
             }
             other => {
                 self.number(7);
@@ -219,15 +191,9 @@ impl Default for Digest {
     }
 }
 
-impl fmt::Write for Digest {
-    fn write_str(&mut self, text: &str) -> fmt::Result {
-        self.bytes(text.as_bytes());
-        Ok(())
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use quorate_core::error::Timeout;
     use quorate_core::event::{Dir, FileName, Port, Role};
     use quorate_core::ids::{LinkId, Zxid};
 
@@ -240,7 +206,12 @@ mod tests {
         out.event(Event::RoleChanged { role: Role::Leading, epoch: 3 });
         out.event(Event::Truncated(Zxid(number.into())));
         out.event(Event::Warning(text.into()));
-        out.event(Event::LinkClosed { link: LinkId(1), remote: None, sid: None, why: CloseReason::Timeout(text) });
+        out.event(Event::LinkClosed {
+            link: LinkId(1),
+            remote: None,
+            sid: None,
+            why: CloseReason::Timeout(Timeout::Other(text)),
+        });
         out.close(LinkId(1), CloseReason::Refused(text));
         out.disk(Lane::Log, DiskOp::Truncate(FileName::new(Dir::Log, "log.1"), 16));
         out.push(Action::Halt(Halt::BadData(text.into())));

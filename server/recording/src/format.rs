@@ -2,33 +2,33 @@
 //! file has an image, it is the first frame after the header. It holds the server's state and its counters of links and
 //! disk operations, serialised with `postcard`.
 //!
-//! The header frame holds the writer's version and build id, followed by the [`Header`] and the server's options as
-//! JSON, so that any build can read it after the configuration has gained or lost fields.
+//! The header frame holds the writer's version and build id, followed by the [`Header`] as JSON, so that any build can
+//! read it after the configuration has gained or lost fields.
 //!
 //! A step is a call to the state machine (tag, time, payload) followed by its result: 0 for no actions, or 1 and four
 //! bytes of the digest of all actions so far. The result is missing if the process died during the step.
 //!
 //! Format 5 adds the admin commands `Sync`, `DesiredSize` and `Leave` to format 4. Version 0.2.0 wrote them under the
-//! number 4, so they are read in any format. Format 6 adds `MemoryLimit` and `AdminMemory`.
+//! number 4, so they are read in any format. Format 6 adds `MemoryLimit` and `AdminMemory`. Format 7 has all settings
+//! in the header's `config`.
 
 use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
-use quorate_core::config::{PeerConfig, PeerOptions};
+use quorate_core::config::PeerConfig;
 use quorate_core::error::DiskError;
 use quorate_core::event::{AdminCommand, DiskReply, Input, LinkEvent, Port};
 use quorate_core::ids::{DiskOpId, LinkId, Now, Sid};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use crate::codec::{Reader, put_bytes, put_number, put_signed};
-use crate::legacy;
+use crate::old_headers::{self, overlay};
 
 /// The first bytes of a recording that this build writes. The last byte is the format version.
-pub const MAGIC: &[u8; 16] = b"QUORATE-RECORD\n\x06";
+pub const MAGIC: &[u8; 16] = b"QUORATE-RECORD\n\x07";
 /// The format version that this build writes.
 pub const FORMAT: u8 = MAGIC[FAMILY.len()];
-/// The oldest released format version. This build reads it and all later ones.
+/// The oldest format version. This build reads it and all later ones.
 pub const OLDEST_FORMAT: u8 = 2;
 /// The first bytes of a recording in any format. In every format, the first frame starts with the version and build id
 /// of the writer.
@@ -78,59 +78,28 @@ impl Header {
     /// Encodes the start of a file: the magic bytes and the header frame.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        self.encode_with(&PeerOptions::default())
-    }
-
-    /// Like [`Header::encode`], for a server that was created with these options.
-    #[must_use]
-    pub fn encode_with(&self, options: &PeerOptions) -> Vec<u8> {
         // Serialising these types cannot fail.
         let mut body = postcard::to_vec(&(&self.version, self.build)).unwrap_or_default();
-        let mut json = serde_json::to_value(self).unwrap_or_default();
-        json["proposed"] = serde_json::to_value(&self.config.proposed).unwrap_or_default();
-        json["options"] = serde_json::to_value(options).unwrap_or_default();
-        body.extend(json.to_string().bytes());
+        body.extend(serde_json::to_vec(self).unwrap_or_default());
         let mut out = MAGIC.to_vec();
         out.extend_from_slice(&frame_head(&body));
         out.extend_from_slice(&body);
         out
     }
 
-    /// Decodes the body of a header frame in the current format.
-    #[must_use]
-    pub fn decode(body: &[u8]) -> Option<Self> {
-        Self::decode_format(FORMAT, body).map(|(header, _)| header)
-    }
-
-    /// Decodes the header frame of any released format. A setting that its writer did not know has the default value,
-    /// or is off if it would change what the server does.
-    pub(super) fn decode_format(format: u8, body: &[u8]) -> Option<(Self, PeerOptions)> {
-        let recorded = if format < 4 {
-            legacy::header(format, body)?
+    /// Decodes the body of a header frame of any format. A setting that its writer did not know has the default value.
+    pub(super) fn decode(format: u8, body: &[u8]) -> Option<Self> {
+        let mut recorded = if format < 4 {
+            old_headers::from_postcard(format, body)?
         } else {
             serde_json::from_slice(postcard::take_from_bytes::<(&str, u64)>(body).ok()?.1).ok()?
         };
-        let mut config = PeerConfig::default();
-        config.timing.failover_hold_ms = 0;
-        let options =
-            serde_json::json!({ "file_check_interval_ms": 0, "leader_timeout_ms": 0, "scrub_interval_ms": 0 });
-        let mut json = serde_json::json!({ "config": config, "proposed": null, "options": options });
-        overlay(&mut json, recorded);
-        let mut header = Self::deserialize(&json).ok()?;
-        header.config.proposed = Deserialize::deserialize(json.get("proposed")?).ok()?;
-        Some((header, Deserialize::deserialize(json.get("options")?).ok()?))
-    }
-}
-
-/// Replaces the values of `base` with those of `top`, and keeps the fields that `top` lacks.
-fn overlay(base: &mut Value, top: Value) {
-    match (base, top) {
-        (Value::Object(base), Value::Object(top)) => {
-            for (name, value) in top {
-                overlay(base.entry(name).or_insert(Value::Null), value);
-            }
+        if format < 7 {
+            recorded = old_headers::with_one_config(recorded);
         }
-        (base, top) => *base = top,
+        let mut json = serde_json::json!({ "config": PeerConfig::default() });
+        overlay(&mut json, recorded);
+        Self::deserialize(json).ok()
     }
 }
 
@@ -181,7 +150,7 @@ pub fn put_call(out: &mut Vec<u8>, now: Now, call: &Call<'_>, last: &mut Previou
         Call::Input(Input::Tick) => 3,
         Call::Input(Input::Link { event, .. }) => match event {
             LinkEvent::Opened { .. } => 4,
-            LinkEvent::Bytes(_) | LinkEvent::Messages { .. } => 5,
+            LinkEvent::Bytes(_) => 5,
             LinkEvent::Closed => 6,
             LinkEvent::Drained(_) => 7,
             LinkEvent::Proved { .. } => 13,
@@ -205,7 +174,7 @@ pub fn put_call(out: &mut Vec<u8>, now: Now, call: &Call<'_>, last: &mut Previou
                     out.push(port_number(*port));
                     put_address(out, *remote);
                 }
-                LinkEvent::Bytes(bytes) | LinkEvent::Messages { bytes, .. } => put_bytes(out, bytes),
+                LinkEvent::Bytes(bytes) => put_bytes(out, bytes),
                 LinkEvent::Proved { scheme, id } => {
                     put_bytes(out, scheme.as_bytes());
                     put_bytes(out, id.as_bytes());
@@ -409,9 +378,17 @@ mod tests {
     fn a_header_survives_added_and_removed_settings() {
         let json = r#"{"version": "1", "build": 2, "begins": "Start", "steps_before": 0, "digest": 0,
             "now": {"mono_ms": 0, "wall_ms": 0}, "config": {"timing": {"tick_ms": 7, "of_a_later_release": 1}}}"#;
-        let (header, options) = Header::decode_format(4, &[b"\x011\x02", json.as_bytes()].concat()).unwrap();
+        let header = Header::decode(4, &[b"\x011\x02", json.as_bytes()].concat()).unwrap();
         assert_eq!((header.config.timing.tick_ms, header.config.timing.sync_limit), (7, 5));
-        assert_eq!((header.config.timing.failover_hold_ms, options.leader_timeout_ms), (0, 0));
+        assert_eq!((header.config.timing.failover_hold_ms, header.config.timing.leader_timeout_ms), (0, 0));
+    }
+
+    #[test]
+    fn the_options_of_format_6_become_part_of_the_configuration() {
+        let json = r#"{"version": "1", "build": 2, "begins": "Start", "steps_before": 0, "digest": 0, "config": {},
+            "now": {"mono_ms": 0, "wall_ms": 0}, "options": {"leader_timeout_ms": 70, "keeper_dialect": false}}"#;
+        let config = Header::decode(6, &[b"\x011\x02", json.as_bytes()].concat()).unwrap().config;
+        assert_eq!((config.timing.leader_timeout_ms, config.features.keeper_dialect), (70, false));
     }
 
     #[test]
@@ -430,8 +407,8 @@ mod tests {
         for header in [header, inheriting] {
             let bytes = header.encode();
             let body = &bytes[MAGIC.len() + FRAME_HEAD..];
-            assert_eq!(format!("{:?}", Header::decode(body).unwrap()), format!("{header:?}"));
-            assert!(Header::decode(&body[..body.len() - 1]).is_none());
+            assert_eq!(format!("{:?}", Header::decode(FORMAT, body).unwrap()), format!("{header:?}"));
+            assert!(Header::decode(FORMAT, &body[..body.len() - 1]).is_none());
         }
     }
 }

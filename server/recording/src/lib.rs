@@ -16,7 +16,7 @@ pub mod codec;
 pub mod digest;
 pub mod format;
 mod images;
-mod legacy;
+mod old_headers;
 pub mod parts;
 pub mod read;
 #[cfg(test)]
@@ -26,7 +26,7 @@ mod writer;
 use std::io;
 use std::path::PathBuf;
 
-use quorate_core::config::{Member, PeerConfig, PeerOptions};
+use quorate_core::config::{Member, PeerConfig};
 use quorate_core::event::{Input, Outbox};
 use quorate_core::ids::{LinkId, Millis, Now};
 use quorate_core::peer::Peer;
@@ -40,9 +40,6 @@ use format::{Call, Header, StartPoint, put_call};
 use images::ImageSchedule;
 pub use writer::with_suffix;
 use writer::{Frame, Image, Part, Writer};
-
-/// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
-const LOG_TARGET: &str = "quorate_server::recording";
 
 /// The size in bytes at which a frame is passed to the writer thread.
 const FRAME_SIZE: usize = 128 << 10;
@@ -125,7 +122,7 @@ impl Recorder {
         if let Err(size) = self.images.fits(weight)
             && !std::mem::replace(&mut self.has_warned, true)
         {
-            warn!(target: LOG_TARGET,
+            warn!(
                 "the newest part of the recording can be inspected but not replayed: the server's state needs {} \
                  MiB, which is too much for a part of {} MiB; use --record-size {} or more",
                 size >> 20,
@@ -173,19 +170,14 @@ pub struct Recorded {
 impl Recorded {
     /// Creates a `Peer`, and starts recording it if `to` is given.
     pub fn new(config: PeerConfig, now: Now, to: Option<&RecordTo>) -> io::Result<Self> {
-        Self::with_options(config, PeerOptions::default(), now, to)
-    }
-
-    /// Like [`Recorded::new`], with further settings.
-    pub fn with_options(config: PeerConfig, options: PeerOptions, now: Now, to: Option<&RecordTo>) -> io::Result<Self> {
         let recorder = match to {
             None => None,
-            Some(to) => Some(Self::recorder(&config, &options, now, to)?),
+            Some(to) => Some(Self::recorder(&config, now, to)?),
         };
-        Ok(Self { peer: Peer::with_options(config, options, now), recorder })
+        Ok(Self { peer: Peer::new(config, now), recorder })
     }
 
-    fn recorder(config: &PeerConfig, options: &PeerOptions, now: Now, to: &RecordTo) -> io::Result<Recorder> {
+    fn recorder(config: &PeerConfig, now: Now, to: &RecordTo) -> io::Result<Recorder> {
         let header = Header {
             version: version::QUORATE.into(),
             build: build_id(),
@@ -195,14 +187,14 @@ impl Recorded {
             now,
             config: config.clone(),
         };
-        info!(target: LOG_TARGET,
+        info!(
             "recording to {}, build {:016x}; the recording contains all data and client credentials, including \
              digest passwords",
             to.file.display(),
             header.build
         );
         let part = to.size / 8 * 3;
-        let writer = Writer::start(&to.file, largest_image(part), header, options.clone()).map_err(|e| {
+        let writer = Writer::start(&to.file, largest_image(part), header).map_err(|e| {
             io::Error::new(e.kind(), format!("cannot write the recording: {e}; choose another file with --record FILE"))
         })?;
         let (body, digest) = (Vec::with_capacity(FRAME_SIZE + FRAME_SIZE / 8), Digest::new());

@@ -1,6 +1,6 @@
 //! Reads a recording, which may be truncated or corrupt.
 
-use quorate_core::config::{PeerConfig, PeerOptions};
+use quorate_core::config::PeerConfig;
 use quorate_core::ids::Now;
 
 use crate::codec::Reader;
@@ -67,8 +67,6 @@ pub struct Recording<'a> {
     pub format: u8,
     /// The file's header.
     pub header: Header,
-    /// The options with which the `Peer` was created.
-    pub options: PeerOptions,
     /// The serialised state of the server at the start of the file, if the file has an image.
     pub image: Option<&'a [u8]>,
     rest: &'a [u8],
@@ -99,7 +97,6 @@ impl<'a> Recording<'a> {
                 now: header,
                 config: PeerConfig::default(),
             },
-            options: PeerOptions::default(),
             image: None,
             rest,
             at: MAGIC.len() as u64,
@@ -112,7 +109,7 @@ impl<'a> Recording<'a> {
             let why = this.flaw.map_or_else(|| "the file ends after the magic bytes".into(), |f| f.to_string());
             return Err(format!("cannot read the header: {why}"));
         };
-        (this.header, this.options) = Header::decode_format(format, body).ok_or_else(|| {
+        this.header = Header::decode(format, body).ok_or_else(|| {
             let writer = describe_writer(body).unwrap_or_else(|| "another version of quorate".into());
             format!("cannot decode the header, which was written by {writer}: replay the recording with that build")
         })?;

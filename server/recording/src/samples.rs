@@ -38,7 +38,7 @@ kinds! {
     In(Link { event: LinkEvent::Opened { port: Port::Election, .. }, .. }),
     In(Link { event: LinkEvent::Opened { port: Port::Quorum, .. }, .. }),
     In(Link { event: LinkEvent::Proved { .. }, .. }),
-    In(Link { event: LinkEvent::Bytes(_) | LinkEvent::Messages { .. }, .. }),
+    In(Link { event: LinkEvent::Bytes(_), .. }),
     In(Link { event: LinkEvent::Drained(_), .. }),
     In(Link { event: LinkEvent::Closed, .. }),
     In(Disk { result: Ok(DiskReply::Done), .. }),

@@ -12,7 +12,6 @@ use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use quorate_core::config::PeerOptions;
 use quorate_core::event::{Input, Outbox};
 use quorate_core::peer::Peer;
 use quorate_net::join_until;
@@ -20,9 +19,6 @@ use tracing::{error, warn};
 
 use crate::format::{Call, END, Header, StartPoint, frame_head};
 use crate::read::Recording;
-
-/// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
-const LOG_TARGET: &str = "quorate_server::recording::writer";
 
 /// The file name suffixes for the recordings of earlier processes, newest first.
 const ROTATION_SUFFIXES: [&str; 3] = [".old", ".old2", ".old3"];
@@ -123,13 +119,13 @@ fn rotate_old_recordings(file: &Path) -> io::Result<()> {
 
 impl Writer {
     /// Rotates earlier recordings and starts a new one.
-    pub(super) fn start(file: &Path, largest_image: u64, header: Header, options: PeerOptions) -> io::Result<Self> {
+    pub(super) fn start(file: &Path, largest_image: u64, header: Header) -> io::Result<Self> {
         // The recording of a crashed process must survive a few automatic restarts.
         if !is_disposable(file) {
             rotate_old_recordings(file)?;
         }
         let beginning = create(file)?;
-        let head = header.encode_with(&options);
+        let head = header.encode();
         beginning.write_all_at(&head, 0)?;
         let (sender, frames) = sync_channel::<Frame>(QUEUE_CAPACITY);
         let (recycle, recycled) = sync_channel(QUEUE_CAPACITY);
@@ -139,7 +135,6 @@ impl Writer {
         let mut files = RecordingFiles {
             file: file.to_owned(),
             header,
-            options,
             beginning,
             parts: [None, None],
             at,
@@ -151,7 +146,7 @@ impl Writer {
         let work = move || {
             for mut frame in frames {
                 if let Err(e) = files.write(&mut frame) {
-                    error!(target: LOG_TARGET, "recording stopped: cannot write {}: {e}", files.file.display());
+                    error!("recording stopped: cannot write {}: {e}", files.file.display());
                     return;
                 }
                 let mut body = frame.body;
@@ -175,7 +170,7 @@ impl Writer {
         if let Err(e) = sent {
             if let TrySendError::Full(_) = e {
                 // The server must not wait for the recording, and skipping a frame would make all later ones useless.
-                warn!(target: LOG_TARGET, "recording stopped: the disk is too slow to keep up; the server continues without recording");
+                warn!("recording stopped: the disk is too slow to keep up; the server continues without recording");
             }
             self.sender = None;
             return None;
@@ -201,7 +196,6 @@ impl Drop for Writer {
 struct RecordingFiles {
     file: PathBuf,
     header: Header,
-    options: PeerOptions,
     beginning: File,
     /// The files `FILE.1` and `FILE.2`. They are overwritten in turn, which is cheaper than creating new files.
     parts: [Option<File>; 2],
@@ -226,8 +220,7 @@ impl RecordingFiles {
             let image = image.filter(|image| (image.len() as u64) < self.largest_image);
             let (begins, steps_before) =
                 (if image.is_some() { StartPoint::Image } else { StartPoint::Middle }, frame.steps_before);
-            head = Header { begins, steps_before, digest, now: frame.last, ..self.header.clone() }
-                .encode_with(&self.options);
+            head = Header { begins, steps_before, digest, now: frame.last, ..self.header.clone() }.encode();
             if let Some(image) = image {
                 head.extend_from_slice(&frame_head(&image));
                 head.extend_from_slice(&image);

@@ -7,7 +7,7 @@ use quorate_config::ServerConfig;
 use quorate_config::data_dir::{SIDE_DIR, VERSION_DIR};
 use quorate_core::config::Ensemble;
 use quorate_core::disk::inspect::snapshot_zxid;
-use quorate_core::internal::{above_max_buffer, members_in_tree, stored_members_warning};
+use quorate_core::peer::{above_max_buffer, stored_members_warning};
 use quorate_inspect::point::{Point, Refusal, state_at};
 use quorate_support::text::size;
 
@@ -43,7 +43,7 @@ fn describe_tree(config: &ServerConfig) -> (Vec<String>, Option<Ensemble>) {
             let too_long = above_max_buffer(&state.tree, 0, config.peer.limits.frame_max);
             let takes = compare(state.tree.memory_estimate(), "", budget);
             let lines = [takes].into_iter().chain(too_long.map(|warning| format!("warning: {warning}")));
-            (lines.collect(), members_in_tree(&state.tree))
+            (lines.collect(), state.tree.members())
         }
         Err(Refusal::Unreadable(why) | Refusal::Unavailable { what: why, .. }) => {
             (vec![format!("the stored tree was not compared with the budget: {why}")], None)

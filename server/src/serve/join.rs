@@ -22,7 +22,7 @@ pub(super) struct Join {
 impl Join {
     /// Returns `None` if the server has no `--join`.
     pub(super) fn of(config: &ServerConfig) -> Option<Self> {
-        let size_source = config.stateful_set().map(|name| StatefulSet::new(&name));
+        let size_source = config.stateful_set.as_deref().map(StatefulSet::new);
         config.joins().then(|| Self { server: Arc::default(), size_source })
     }
 

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use quorate_config::ServerConfig;
-use quorate_config::settings::memory::internal::rereader;
+use quorate_config::settings::memory::rereader;
 use quorate_core::event::AdminCommand;
 use quorate_net::Remote;
 use quorate_support::text::size;

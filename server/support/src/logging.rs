@@ -27,9 +27,6 @@ pub use self::escape::{escaped, escaped_except};
 use self::queue::Queue;
 use crate::time_text::{Utc, now_ms};
 
-/// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
-const LOG_TARGET: &str = "quorate_server::logging";
-
 /// The log target of audit entries. Repeated audit lines are never merged.
 pub const TARGET: &str = "audit";
 
@@ -114,7 +111,7 @@ fn start_writer(format: LogFormat, target: LogTarget) -> io::Result<()> {
 fn dropped_notice(format: LogFormat, lines: u64) -> String {
     let time_ms = now_ms();
     let (time, level) = (Utc::from_ms(time_ms), Level::WARN);
-    let origin = Origin { time, time_ms, level, thread: "log", target: LOG_TARGET, id: current_id() };
+    let origin = Origin { time, time_ms, level, thread: "log", target: module_path!(), id: current_id() };
     let message = format!("{lines} lines of this log were dropped because the output stalled or failed");
     let mut text = String::new();
     let _ = Layout(format).write(&origin, LogRecord { message, fields: Map::new() }, &mut text);
@@ -155,7 +152,7 @@ pub fn log_panics() {
     std::panic::set_hook(Box::new(|panic| {
         let thread = thread::current();
         let name = thread.name().unwrap_or("unnamed");
-        tracing::error!(target: LOG_TARGET, "Severe unrecoverable error, from thread : {name}: {panic}");
+        tracing::error!("Severe unrecoverable error, from thread : {name}: {panic}");
         if io::stderr().is_terminal() || !tracing::enabled!(Level::ERROR) {
             print_with_timeout(panic.to_string());
         }

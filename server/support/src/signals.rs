@@ -9,9 +9,6 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 use tracing::{info, warn};
 
-/// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
-const LOG_TARGET: &str = "quorate_server::signals";
-
 /// The exit code when a second signal forces an immediate exit.
 const SECOND_SIGNAL_EXIT_CODE: i32 = 130;
 
@@ -22,10 +19,10 @@ pub fn on_stop(mut stop: impl FnMut() + Send + 'static) -> io::Result<()> {
         for (count, signal) in signals.forever().enumerate() {
             let name = if signal == SIGTERM { "SIGTERM" } else { "SIGINT" };
             if count == 0 {
-                info!(target: LOG_TARGET, "{name}: shutting down");
+                info!("{name}: shutting down");
                 stop();
             } else {
-                warn!(target: LOG_TARGET, "received a second signal ({name}): exiting immediately");
+                warn!("received a second signal ({name}): exiting immediately");
                 std::process::exit(SECOND_SIGNAL_EXIT_CODE);
             }
         }

@@ -8,7 +8,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use quorate_core::internal::StoredMark;
+use quorate_core::disk::StoredMark;
 use quorate_core::wire::client::Request;
 
 use crate::http::process::{Client, Server};

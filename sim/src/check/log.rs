@@ -7,7 +7,8 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use quorate_core::event::{CloseCause, Health, Role};
+use quorate_core::error::ProtocolError;
+use quorate_core::event::{Health, Role};
 use quorate_core::ids::{Epoch, Sid, Zxid};
 
 use super::proposals::{ProposalId, ProposalTree};
@@ -22,17 +23,17 @@ use crate::spec::FaultKind;
 pub(super) fn protocol_error(
     g: &ProposalTree,
     sid: Sid,
-    (cause, what): (Option<CloseCause>, &str),
+    what: ProtocolError,
     injected: &BTreeSet<FaultKind>,
 ) -> Checked {
     let occurred = |kinds: [FaultKind; 2]| kinds.iter().any(|kind| injected.contains(kind));
-    let is_explained = match cause {
-        Some(CloseCause::NewerHistory | CloseCause::StaleEpoch) => g.exceptions.allow(Exception::ElectionRace, true),
-        Some(CloseCause::NotificationLength) => {
+    let is_explained = match what {
+        ProtocolError::NewerHistory | ProtocolError::StaleEpoch => g.exceptions.allow(Exception::ElectionRace, true),
+        ProtocolError::NotificationLength => {
             g.exceptions.allow(Exception::CorruptVotes, occurred([FaultKind::Corrupt, FaultKind::Garbage]))
         }
         // The error is true: the other end has this server's id, or is this server.
-        Some(CloseCause::DuplicateId) => occurred([FaultKind::Clone, FaultKind::AddressChange]),
+        ProtocolError::DuplicateId => occurred([FaultKind::Clone, FaultKind::AddressChange]),
         _ => false,
     };
     if is_explained {

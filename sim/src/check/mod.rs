@@ -75,7 +75,8 @@ use std::hash::Hash as _;
 use std::rc::Rc;
 
 use quorate_core::error::CloseReason;
-use quorate_core::event::{CloseCause, Event, Halt, Health, JoinEvent, Role, SyncKind};
+use quorate_core::error::ProtocolError;
+use quorate_core::event::{Event, Halt, Health, JoinEvent, Role, SyncKind};
 use quorate_core::ids::{Millis, SessionId, Sid, Zxid};
 use quorate_core::knob::Knob;
 
@@ -383,14 +384,13 @@ impl Checks {
                 check_durability(g)
             }
             // The rest of the login is then read as a notification.
-            Event::LinkClosed { why, .. }
-                if why.cause() == Some(CloseCause::NotificationLength)
-                    && g.exceptions.allow(Exception::LateLogin, self.has_optional_logins) =>
+            Event::LinkClosed { why: CloseReason::Misbehaved(ProtocolError::NotificationLength), .. }
+                if g.exceptions.allow(Exception::LateLogin, self.has_optional_logins) =>
             {
                 Ok(())
             }
-            Event::LinkClosed { sid: Some(sid), why: why @ CloseReason::Misbehaved(what), .. } => {
-                log::protocol_error(g, *sid, (why.cause(), what), &self.injected)
+            Event::LinkClosed { sid: Some(sid), why: CloseReason::Misbehaved(what), .. } => {
+                log::protocol_error(g, *sid, *what, &self.injected)
             }
             Event::TreeReplaced { zxid, digest } => self.replaced(n, *zxid, *digest),
             Event::Recovered { .. } => {

@@ -3,7 +3,6 @@
 //! disks (L11). The twin cannot show a slow failover, because ZooKeeper's is slower still.
 
 use quorate_core::event::{Event, Port};
-use quorate_core::internal::has_slow_disk;
 
 use super::{Findings, Judge};
 use crate::base::names::hosts;
@@ -136,7 +135,7 @@ impl Detection {
         // A disk that does not count as slow, or not yet, may be that of the next leader.
         let may_win = |n: &usize| {
             let node = &world.nodes[*n];
-            *n != leader && node.server().is_some_and(|peer| !has_slow_disk(peer, node.clock.now(world.now).mono_ms))
+            *n != leader && node.server().is_some_and(|peer| !peer.has_slow_disk(node.clock.now(world.now).mono_ms))
         };
         let slowest = (0..world.nodes.len()).filter(may_win).map(fsync).fold(needed, Micros::max);
         let steps =

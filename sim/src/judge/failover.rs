@@ -214,7 +214,7 @@ impl Failover {
         // Fast detection begins when the last ZooKeeper server leaves, and takes the contact until then for granted.
         let unconfirmed_ms = peer.config().timing.tick_ms * (peer.config().timing.sync_limit + 1);
         let may_be_unconfirmed = !world.mixed.zookeepers.is_empty() && silence <= limit + unconfirmed_ms;
-        let rule = if server.unserved_since.is_some() && peer.options().leader_timeout_ms == 0 {
+        let rule = if server.unserved_since.is_some() && peer.config().timing.leader_timeout_ms == 0 {
             "it has no leader".to_owned()
         } else if needs_contact
             && silence > limit

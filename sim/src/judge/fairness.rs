@@ -7,8 +7,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use quorate_core::error::LimitKind;
 use quorate_core::error::{CloseReason, ErrorCode};
-use quorate_core::event::{CloseCause, Event, Input, Port};
+use quorate_core::event::{Event, Input, Port};
 use quorate_core::ids::{LinkId, SessionId, Zxid};
 use quorate_core::jute::Reader;
 use quorate_core::knob::Knob;
@@ -215,8 +216,11 @@ impl Fairness {
         self.turns[n].bystanders.retain(|bystander| *bystander != c);
         // These limits may close a connection although its client keeps to the protocol.
         let is_fixed = matches!(
-            why.cause(),
-            Some(CloseCause::ConnectionLimit | CloseCause::AddressLimit | CloseCause::FrameLimit)
+            why,
+            CloseReason::Limit {
+                kind: LimitKind::Connections | LimitKind::ConnectionsPerAddress | LimitKind::Request,
+                ..
+            }
         );
         // A limit on the memory for watches closes connections too, which P6 checks.
         if matches!(why, CloseReason::Limit { .. }) && !is_fixed && world.settings.watch_bytes.is_none() {

@@ -7,7 +7,6 @@ use std::fmt;
 use quorate_core::Peer;
 use quorate_core::event::{Action, Dir, Event, Health, Input, Outbox, Role};
 use quorate_core::ids::{Epoch, Zxid};
-use quorate_core::internal::{damaged_log_end, file_status, has_wrong_tree};
 
 use super::{Findings, Judge};
 use crate::base::rng::{Purpose, Stream};
@@ -98,7 +97,7 @@ impl Integrity {
                 findings.unkept(n, "U2", event, "a log is missing, as the zxids in its own records show".into());
             }
             Event::Recovered { health: Health::Damaged, .. } => {
-                let end = world.nodes[n].server().and_then(damaged_log_end).map(|(_, zxid)| zxid);
+                let end = world.nodes[n].server().and_then(Peer::damaged_log_end).map(|(_, zxid)| zxid);
                 if let Some(end) = end.filter(|end| end < promised && world.is_checked(n)) {
                     let rule = format!("it says that its log ended at {end}, but it has acknowledged {promised}");
                     findings.unkept(n, "U11", event, rule);
@@ -118,7 +117,7 @@ impl Integrity {
         if !node.is_repairing() {
             // A repair covers what the server has found, which need not be all corruption.
             let is_whole = server.damage_at_repair.take() == Some(damage) && node.disk.is_intact();
-            let repairs = file_status(peer).repairs;
+            let repairs = peer.file_status().repairs;
             if std::mem::replace(&mut server.repairs, repairs) < repairs && is_whole {
                 claim = Some("the server has repaired its files");
             }
@@ -129,7 +128,7 @@ impl Integrity {
                 findings.unjustified(n, "U3", "the server repairs its files", "no fault has affected its disk");
             }
         }
-        if std::mem::replace(&mut server.passes, file_status(peer).passes) != server.passes
+        if std::mem::replace(&mut server.passes, peer.file_status().passes) != server.passes
             && std::mem::replace(&mut server.damage_at_pass, damage) == damage
             && (std::mem::replace(&mut server.damage_at_trial, damage) != damage || server.passes <= SOUND_PASSES_MAX)
         {
@@ -155,7 +154,10 @@ fn has_overlooked_gap(world: &World<'_>, n: usize) -> bool {
     let (node, spec) = (&world.nodes[n], world.spec);
     let has_one_cause = spec.topology.initial.is_empty() && !world.relaxations.outside_fault_model;
     let has_lost_log = node.disk.has_lost_log_from(Zxid::ZERO);
-    has_one_cause && has_lost_log && !node.ground_truth.has_hidden_gap && node.server().is_some_and(has_wrong_tree)
+    has_one_cause
+        && has_lost_log
+        && !node.ground_truth.has_hidden_gap
+        && node.server().is_some_and(Peer::has_wrong_tree)
 }
 
 /// Returns whether only lost files, which server `n` can write again, may be wrong with its disk.

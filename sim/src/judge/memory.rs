@@ -1,7 +1,6 @@
 //! Compares a server's account for memory with what the network shows that it holds (L13, docs/memory.md).
 
 use quorate_core::event::Port;
-use quorate_core::internal::memory_account;
 use quorate_core::knob::Knob;
 
 use super::{Findings, Judge};
@@ -46,7 +45,7 @@ fn unsent<'a>(world: &'a World<'_>, n: usize, port: Port) -> impl Iterator<Item 
 
 fn check(world: &World<'_>, n: usize, findings: &mut Findings) {
     let Some(peer) = world.nodes[n].server().filter(|peer| peer.serving()) else { return };
-    let Some(account) = memory_account(peer) else { return };
+    let Some(account) = peer.memory_account() else { return };
     let [to_clients, to_learners] = [Port::Client, Port::Quorum].map(|port| unsent(world, n, port).sum::<u64>());
     let unapplied = peer.log_status().tail_bytes as u64;
     if to_clients + to_learners + unapplied > account.held as u64 {

@@ -1,8 +1,6 @@
 //! Checks that the manual's procedures work, by what the operator who follows them sees: J5 to J7, and L12 for
 //! `quorate members resolve`.
 
-use quorate_core::internal::advice;
-
 use super::{Findings, Judge};
 use crate::check::observe::{Verdict, Violation};
 use crate::world::World;
@@ -10,6 +8,7 @@ use crate::world::healing::Stage;
 use crate::world::hook::{Finding, Moment, Ruling};
 use crate::world::operators::errand::{has_write, write_path};
 use crate::world::operators::procedures::{Site, voters};
+use quorate_core::Peer;
 
 /// The deadline for the whole ensemble is this many times that for one recovery, because advice may lead to more.
 const RECOVERIES: u64 = 4;
@@ -74,7 +73,7 @@ pub(super) fn rule(world: &World<'_>, site: &Site) -> Ruling {
         }
         (Some(_), _) if !world.spec.checks.liveness => return Ruling::End,
         (Some(n), _) => {
-            let waits = world.nodes[n].server().and_then(advice).map(|advice| format!(" ({advice})"));
+            let waits = world.nodes[n].server().and_then(Peer::advice).map(|advice| format!(" ({advice})"));
             let text = format!(
                 "the server is not as the operator wants it{}; but all faults are healed, and the operator has \
                  followed all advice",

@@ -205,9 +205,7 @@ impl Protocol {
         observe(step);
         let is_quorum = |link| world.nodes[n].port_of(link) == Some(Port::Quorum);
         match *step {
-            Step::Input(&Input::Link { link, event: LinkEvent::Bytes(bytes) | LinkEvent::Messages { bytes, .. } })
-                if is_quorum(link) =>
-            {
+            Step::Input(&Input::Link { link, event: LinkEvent::Bytes(bytes) }) if is_quorum(link) => {
                 packets.received(n, link).read(bytes, |packet| observe(&Step::Received(link, packet)));
             }
             Step::Action(&Action::Send { link, .. }, bytes) if is_quorum(link) => {

@@ -5,7 +5,9 @@
 //! when a client is rejected by the connection limit.
 
 use quorate_core::error::CloseReason;
-use quorate_core::event::{CloseCause, Event, Port, Role};
+use quorate_core::error::LimitKind;
+use quorate_core::error::Timeout;
+use quorate_core::event::{Event, Port, Role};
 
 use super::{Findings, Judge};
 use crate::check::trigger::Exception;
@@ -54,7 +56,7 @@ fn check_timeouts(world: &World<'_>, n: usize, event: &Event, findings: &mut Fin
         }
         Event::LinkClosed { link, why, .. }
             if world.settings.verifies_claims(world.spec)
-                && matches!(why.cause(), Some(CloseCause::SilentLeader | CloseCause::SilentLearner)) =>
+                && matches!(why, CloseReason::Timeout(Timeout::SilentLeader | Timeout::SilentLearner)) =>
         {
             let Some((id, side)) = world.nodes[n].find(*link) else { return };
             let Some(silence) = world.net.peek(id).map(|conn| world.now - conn.dirs[1 - side].received_at) else {
@@ -66,9 +68,7 @@ fn check_timeouts(world: &World<'_>, n: usize, event: &Event, findings: &mut Fin
                 findings.unkept(n, "L11", event, lacks);
             }
         }
-        Event::LinkClosed { link, why: why @ CloseReason::Limit { limit, .. }, .. }
-            if why.cause() == Some(CloseCause::ConnectionLimit) =>
-        {
+        Event::LinkClosed { link, why: CloseReason::Limit { kind: LimitKind::Connections, limit, .. }, .. } => {
             let here = |end: &End| end.host as usize == n && end.alive && end.link != *link;
             let open = world.net.all().filter(|(_, c)| c.port == Port::Client && here(&c.ends[1])).count();
             if open != *limit {

@@ -163,13 +163,7 @@ pub(super) fn event(at: Micros, node: usize, event: &Event) -> Option<Fact> {
         Event::TimersResumed { epoch, sessions, .. } => {
             (Kind::Note, [0; 4], format!("continues the timers of epoch {epoch} for {sessions} sessions"))
         }
-        Event::Login(_)
-        | Event::PortMoves { .. }
-        | Event::PreVote { .. }
-        | Event::FsyncTook(_)
-        | Event::Audited(_)
-        | Event::Conflict { .. }
-        | Event::SlowRequest { .. } => return None,
+        _ => return None,
     };
     Some(Fact { at, who: Origin::Server(node as u32), kind, numbers, text })
 }
@@ -312,6 +306,7 @@ pub(super) fn disk(at: Micros, began: Micros, node: usize, op: &DiskOp, error: O
         DiskOp::Truncate(file, to) => (2, format!("truncates {} to {to} bytes", f(file))),
         DiskOp::Rename(from, to) => (2, format!("renames {} to {}", f(from), f(to))),
         DiskOp::Unlink(file) => (2, format!("removes {}", f(file))),
+        DiskOp::Evict(file) => (3, format!("drops {} from the page cache", f(file))),
         DiskOp::ReadRange(file, at, length) => (3, format!("reads {length} bytes of {} at offset {at}", f(file))),
         DiskOp::Preserve { file, set, .. } => (2, format!("preserves {} in quorate-kept/{set}", f(file))),
         DiskOp::List(dir) => (3, format!("lists the directory {dir:?}")),

@@ -150,7 +150,8 @@ impl Effect {
             Action::Connect { .. } => Self::Connect,
             Action::Send { .. } => Self::Send,
             Action::Close { .. } => Self::Close,
-            Action::Event(Event::PortMoves { .. } | Event::Login(_))
+            Action::Login(_)
+            | Action::Rebind { .. }
             | Action::Disk { .. }
             | Action::Pause(_)
             | Action::Resume(_)
@@ -195,7 +196,7 @@ impl Effect {
             DiskOp::Rename(..) | DiskOp::Preserve { .. } => Self::Rename,
             DiskOp::Unlink(_) => Self::Unlink,
             DiskOp::FsyncDir(_) => Self::FsyncDir,
-            DiskOp::ReadRange(..) | DiskOp::List(_) => Self::Read,
+            DiskOp::ReadRange(..) | DiskOp::Evict(_) | DiskOp::List(_) => Self::Read,
         }
     }
 }

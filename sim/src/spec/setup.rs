@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorate_core::config::{
     Auth, BudgetError, Compression, Configuration, ConnectThrottle, DigestAlgorithm, Ensemble, Fairness, Features,
-    JoinOptions, Limits, Member, MemberKind, MemoryBudget, PeerConfig, PeerOptions, QuorumSaslConfig, RequestBounds,
+    JoinOptions, Limits, Member, MemberKind, MemoryBudget, PeerConfig, QuorumSaslConfig, RequestBounds,
     RequestThrottle, SizeSource, Storage, Timing,
 };
 use quorate_core::event::Port;
@@ -71,6 +71,9 @@ pub(crate) fn peer_config(
             speaks_first: false,
             server_requires: settings.quorum_server_requires.unwrap_or(true),
         }),
+        // The world sets this, because operators change it.
+        join: None,
+        knobs: settings.knobs,
         seed: Stream::new(spec.seed, Purpose::Peer, ((u64::from(incarnation) + 1) << 32) | node as u64).any(),
         // The checks need these events.
         trace: true,
@@ -112,6 +115,7 @@ pub(crate) fn timing(spec: &RunSpec, settings: &RunSettings) -> Timing {
         container_max_per_minute: number(settings.container_max_per_minute, default.container_max_per_minute),
         // The world sets this, because simulated ZooKeeper servers lack the feature.
         failover_hold_ms: 0,
+        leader_timeout_ms: configured_leader_timeout_ms(spec, settings),
     }
 }
 
@@ -202,12 +206,21 @@ fn storage(spec: &RunSpec, settings: &RunSettings) -> Storage {
         observer_sync: !spec.topology.forgetful_observers,
         snapshot_size_factor_permille: l.diff_log_permille,
         chunk_bytes: l.chunk,
+        file_check_interval_ms: number(settings.file_check, Storage::default().file_check_interval_ms),
+        scrub_interval_ms: number(settings.scrub_interval, Storage::default().scrub_interval_ms),
     }
 }
 
 fn features(spec: &RunSpec, settings: &RunSettings, switches: Features) -> Features {
     let top = &spec.topology;
     Features {
+        keeper_dialect: settings.keeper_dialect.unwrap_or(true),
+        transfers_on_slow_disk: settings.slow_disk_transfer.unwrap_or(true),
+        budget_error: if settings.budget_bad_arguments.unwrap_or(false) {
+            BudgetError::BadArguments
+        } else {
+            BudgetError::QuotaExceeded
+        },
         extended_types: spec.has_ttl(),
         emulate_353: settings.emulate_353.unwrap_or(false),
         enforce_quota: top.enforce_quota,
@@ -256,37 +269,24 @@ fn auth(spec: &RunSpec, settings: &RunSettings) -> Auth {
     }
 }
 
-/// Returns the settings of every server that are not part of its configuration. Only `core` can name all fields of
-/// this struct, so a test guards against a new one.
-pub(crate) fn peer_options(spec: &RunSpec, settings: &RunSettings) -> PeerOptions {
-    let mut options = PeerOptions::default();
-    if settings.budget_bad_arguments.unwrap_or(false) {
-        options.budget_error = BudgetError::BadArguments;
-    }
-    options.keeper_dialect = settings.keeper_dialect.unwrap_or(true);
-    options.file_check_interval_ms = number(settings.file_check, options.file_check_interval_ms);
-    options.scrub_interval_ms = number(settings.scrub_interval, options.scrub_interval_ms);
-    options.transfers_on_slow_disk = settings.slow_disk_transfer.unwrap_or(true);
-    options.knobs = settings.knobs;
+fn configured_leader_timeout_ms(spec: &RunSpec, settings: &RunSettings) -> Millis {
     let has_failover = spec.limits.failover_hold_ms > 0;
-    options.leader_timeout_ms =
-        if has_failover { number(settings.leader_timeout, options.leader_timeout_ms) } else { 0 };
-    options
+    if has_failover { number(settings.leader_timeout, Timing::default().leader_timeout_ms) } else { 0 }
 }
 
 /// Applies the settings that a rolling restart changes.
-pub(crate) fn change_at_restart(settings: &RunSettings, cfg: &mut PeerConfig, options: &mut PeerOptions) {
+pub(crate) fn change_at_restart(settings: &RunSettings, cfg: &mut PeerConfig) {
     if let Some(ms) = settings.restart_session_timeout {
         (cfg.timing.min_session_ms, cfg.timing.max_session_ms) = (ms, ms);
     }
-    if options.leader_timeout_ms > 0 {
-        options.leader_timeout_ms = settings.restart_leader_timeout.unwrap_or(options.leader_timeout_ms);
+    if cfg.timing.leader_timeout_ms > 0 {
+        cfg.timing.leader_timeout_ms = settings.restart_leader_timeout.unwrap_or(cfg.timing.leader_timeout_ms);
     }
 }
 
 /// Returns the shortest time in ms after which a silent leader is replaced, if every server has fast detection.
 pub(crate) fn leader_timeout_ms(spec: &RunSpec, settings: &RunSettings) -> Option<Millis> {
-    Some(peer_options(spec, settings).leader_timeout_ms).filter(|ms| *ms > 0 && spec.topology.zookeeper.is_empty())
+    Some(configured_leader_timeout_ms(spec, settings)).filter(|ms| *ms > 0 && spec.topology.zookeeper.is_empty())
 }
 
 /// Returns whether a server with seamless failover must close the connections that lack confirmed contact.
@@ -295,10 +295,10 @@ pub(crate) fn requires_contact(spec: &RunSpec, settings: &RunSettings) -> bool {
 }
 
 /// Makes a server manage its own membership among `all` servers, by a size that the world tells it.
-pub(crate) fn join(all: &Ensemble, cfg: &mut PeerConfig, options: &mut PeerOptions) {
+pub(crate) fn join(all: &Ensemble, cfg: &mut PeerConfig) {
     let hosts: Vec<&str> = all.members.iter().flat_map(Member::hosts).collect();
     let list = hosts.join(",").parse().expect("a run that joins has few enough servers");
-    options.join = all.member(cfg.sid).map(|own| JoinOptions { list, own: own.clone(), size: SizeSource::External });
+    cfg.join = all.member(cfg.sid).map(|own| JoinOptions { list, own: own.clone(), size: SizeSource::External });
     let members = all.members.iter().map(|member| Member { kind: MemberKind::Observer, ..member.clone() }).collect();
     cfg.ensemble = Some(Configuration::new(Ensemble { members, version: 0 }));
 }
@@ -415,22 +415,11 @@ mod tests {
         ] {
             let spec = Scenario::parse("plain.json", text).expect("a valid scenario").spec;
             let settings = RunSettings::of(&spec);
-            assert_eq!(peer_options(&spec, &settings), PeerOptions::default(), "{text}");
             let mut config = peer_config(&spec, &settings, &ensemble(&spec), 0, 0, 0, Features::default());
             config.timing.failover_hold_ms = spec.limits.failover_hold_ms;
             let mut fields = differing("", &json!(config), &json!(PeerConfig::default()));
             fields.retain(|field| !DIFFERENCES.iter().flat_map(|group| group.split(' ')).any(|known| known == field));
             assert!(fields.is_empty(), "{text} changes {fields:?}");
         }
-    }
-
-    #[test]
-    fn every_field_of_the_options_is_simulated() {
-        let options = json!(PeerOptions::default());
-        let mut fields: Vec<&String> = options.as_object().expect("a struct").keys().collect();
-        fields.sort();
-        let known = "budget_error file_check_interval_ms join keeper_dialect knobs leader_timeout_ms scrub_interval_ms \
-                     tolerates_stalls transfers_on_slow_disk";
-        assert_eq!(fields, known.split(' ').collect::<Vec<_>>());
     }
 }

@@ -6,9 +6,9 @@ mod members;
 mod roles;
 
 use quorate_core::error::CloseReason;
-use quorate_core::event::{
-    Action, AdminCommand, CloseCause, Health, Input, LinkEvent, Port, Resolution, Role, SyncKind,
-};
+use quorate_core::error::LimitKind;
+use quorate_core::error::ProtocolError;
+use quorate_core::event::{Action, AdminCommand, Health, Input, LinkEvent, Port, Resolution, Role, SyncKind};
 use quorate_core::ids::{Epoch, LinkId, Sid, Zxid};
 
 use super::network::Network;
@@ -236,10 +236,10 @@ impl Cases {
 
     fn on_close(&mut self, scene: &Scene<'_>, n: usize, link: LinkId, why: &CloseReason) {
         let (server, counts) = (&self.servers[n], &mut self.counts);
-        match why.cause() {
-            Some(CloseCause::StaleEpoch) => counts.reach(Case::StaleLeader),
-            Some(CloseCause::DuplicateId) => counts.reach(Case::DuplicateId),
-            Some(CloseCause::ConnectionLimit) => counts.reach(Case::ConnectionLimit),
+        match why {
+            CloseReason::Misbehaved(ProtocolError::StaleEpoch) => counts.reach(Case::StaleLeader),
+            CloseReason::Misbehaved(ProtocolError::DuplicateId) => counts.reach(Case::DuplicateId),
+            CloseReason::Limit { kind: LimitKind::Connections, .. } => counts.reach(Case::ConnectionLimit),
             _ => {}
         }
         let ends_snapshot = server.term.receives_snapshot && scene.nodes[n].port_of(link) == Some(Port::Quorum);

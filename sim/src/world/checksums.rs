@@ -1,7 +1,7 @@
 //! Runs the core's [`Checksums`] on the connections between servers, and compares what they pass on with what was sent.
 
+use quorate_core::checksums::{Checksums, Mismatch};
 use quorate_core::event::Port;
-use quorate_core::internal::{Checksums, Mismatch};
 
 use super::World;
 use crate::check::case::Case;

@@ -307,7 +307,7 @@ impl World<'_> {
     pub(crate) fn is_history_being_read(&self) -> bool {
         let may_feed = |node: &&Node| node.server().is_some_and(|peer| peer.serving() || peer.role() == Role::Leading);
         let mut ops = self.nodes.iter().filter(may_feed).flat_map(|node| &node.lanes).flat_map(|lane| &lane.ops);
-        ops.any(|(_, op)| matches!(op, DiskOp::ReadRange(..)))
+        ops.any(|(_, op)| matches!(op, DiskOp::ReadRange(..) | DiskOp::Evict(_)))
     }
 
     /// Follows the recovery and winds the run down. It is called once per tick.

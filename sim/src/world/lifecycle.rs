@@ -67,17 +67,16 @@ impl World<'_> {
         if let Some(scaling) = &mut self.operators.scaling {
             cfg.ensemble = scaling.start(n, &self.ensemble);
         }
-        let mut options = setup::peer_options(self.spec, &self.settings);
         if incarnation > 0 {
-            setup::change_at_restart(&self.settings, &mut cfg, &mut options);
+            setup::change_at_restart(&self.settings, &mut cfg);
         }
         // A twin that shared the transfer could not show what it costs.
-        options.transfers_on_slow_disk &= !(self.settings.is_production() && self.mixed.zookeepers.contains(&n));
+        cfg.features.transfers_on_slow_disk &= !(self.settings.is_production() && self.mixed.zookeepers.contains(&n));
         if self.settings.joins(self.spec) {
-            setup::join(&self.ensemble, &mut cfg, &mut options);
+            setup::join(&self.ensemble, &mut cfg);
         }
-        self.operators.site.iter().for_each(|site| site.configure(n, &self.ensemble, &mut cfg, &mut options));
-        self.operators.fleet.iter_mut().for_each(|fleet| fleet.configure(n, &mut cfg, &mut options));
+        self.operators.site.iter().for_each(|site| site.configure(n, &self.ensemble, &mut cfg));
+        self.operators.fleet.iter_mut().for_each(|fleet| fleet.configure(n, &mut cfg));
         cfg.ensemble.take_if(|_| self.nodes[n].active_faults.standalone);
         cfg.limits.frame_max = self.nodes[n].frame_max.unwrap_or(cfg.limits.frame_max);
         cfg.timing.failover_hold_ms = self.hold_ms(n).unwrap_or(cfg.timing.failover_hold_ms);
@@ -91,7 +90,7 @@ impl World<'_> {
         self.record_active_faults();
         self.journal.digest.number(self.now ^ 0xb007 ^ ((n as u64) << 48));
         self.running = Some(n);
-        let server = || Process::Server(Box::new(Peer::with_options(cfg, options, now)));
+        let server = || Process::Server(Box::new(Peer::new(cfg, now)));
         let mut process = script.map_or_else(server, Process::Script);
         process.start(now, &mut self.nodes[n].out);
         self.nodes[n].process = Some(process);

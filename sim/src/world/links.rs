@@ -3,7 +3,7 @@
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use quorate_core::event::{Input, LinkEvent, Port};
 use quorate_core::ids::{LinkId, Sid};
-use quorate_core::internal::Resolved;
+use quorate_core::names::Resolved;
 
 use super::World;
 use crate::base::names::{is_moved, resolve};

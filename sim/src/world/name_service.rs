@@ -7,8 +7,8 @@ use std::mem;
 
 use quorate_core::event::Port;
 use quorate_core::ids::{LinkId, Millis};
-use quorate_core::internal::{Lookup, NameAction, Names, Resolved};
 use quorate_core::machine::Machine as _;
+use quorate_core::names::{Lookup, NameAction, Names, Resolved};
 
 use super::World;
 use crate::base::names::{host_name, server};

@@ -355,7 +355,7 @@ impl Node {
 
     /// Returns whether the server is repairing its files, which holds back its writes like a slow disk.
     pub(crate) fn is_repairing(&self) -> bool {
-        self.server().is_some_and(quorate_core::internal::needs_repair)
+        self.server().is_some_and(Peer::needs_repair)
     }
 
     /// Returns whether the server waits for nothing that its disk does.

@@ -88,9 +88,9 @@ impl Pass {
     }
 }
 
-/// Makes the driver forget what it has cached of a file; see [`DiskOp::ReadRange`].
+/// Makes the driver forget what it has cached of a file.
 pub(super) fn evict(file: FileName, io: &mut Io<'_>) {
-    io.op(Lane::Bulk, DiskOp::ReadRange(file, 0, 0), Job::Unawaited);
+    io.op(Lane::Bulk, DiskOp::Evict(file), Job::Unawaited);
 }
 
 impl Disk {

@@ -99,6 +99,6 @@ impl Flow {
         }
         let why = "the client has stopped in the middle of a request, and other requests need the memory \
                    (quorate.fairness.maxInputBytes)";
-        (account.sending.stalled_ms >= timeout && blocks_requests).then_some(CloseReason::Timeout(why))
+        (account.sending.stalled_ms >= timeout && blocks_requests).then_some(CloseReason::timeout(why))
     }
 }

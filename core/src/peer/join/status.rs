@@ -34,7 +34,8 @@ impl Peer {
         })
     }
 
-    pub(crate) fn advice(&self) -> Option<&Advice> {
+    #[doc(hidden)]
+    pub fn advice(&self) -> Option<&Advice> {
         self.joining.as_ref()?.advice.as_ref()
     }
 

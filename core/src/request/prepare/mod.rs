@@ -24,7 +24,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::cache::Cache;
-use crate::config::{Auth, BudgetError, PeerConfig, PeerOptions, RequestBounds};
+use crate::config::{Auth, BudgetError, PeerConfig, RequestBounds};
 use crate::error::ErrorCode;
 use crate::hash::indexed;
 use crate::ids::{Millis, Now, SessionId, Sid, Zxid};
@@ -140,10 +140,6 @@ impl Preparer {
     /// Creates a preparer with no transactions in flight. All later calls must be given the same `tree`.
     #[must_use]
     pub fn new(cfg: &PeerConfig, tree: &DataTree) -> Self {
-        Self::with_options(cfg, &PeerOptions::default(), tree)
-    }
-
-    pub(crate) fn with_options(cfg: &PeerConfig, options: &PeerOptions, tree: &DataTree) -> Self {
         let features = &cfg.features;
         let rules = Rules {
             sid: cfg.sid,
@@ -157,7 +153,7 @@ impl Preparer {
             record_max: cfg.limits.frame_max + cfg.limits.frame_extra,
             growth_max: acl::growth_max(&cfg.limits),
             bounds: cfg.limits.bounds.clone(),
-            budget_error: options.budget_error,
+            budget_error: features.budget_error,
             mutants: cfg.mutants,
         };
         Self {

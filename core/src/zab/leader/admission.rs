@@ -68,7 +68,7 @@ impl Leader {
         }
         h.stage = Stage::EpochPending;
         h.rejected = Some((sid, claim.logged.zxid.max(claim.committed.zxid)));
-        h.is_foreign = !is_kin(identity, ctx) && (self.options.bypasses_list || is_unlisted(sid, h.address, ctx));
+        h.is_foreign = !is_kin(identity, ctx) && (self.listing.bypasses_list || is_unlisted(sid, h.address, ctx));
         if leading.is_none() {
             return Err(self.reject(h, false, ctx));
         }

@@ -29,10 +29,10 @@ const PROMPT_ECHOES: u64 = 2;
 
 /// Returns the time between two PINGs, in ms. A learner's confirmed contact is up to two of them old, three behind an
 /// observer master, and the shortest sessions need contact within a tick.
-pub(super) fn ping_interval(leader_timeout_ms: Millis, ctx: &Ctx<'_>) -> Millis {
+pub(super) fn ping_interval(ctx: &Ctx<'_>) -> Millis {
     let timing = &ctx.cfg.timing;
     let interval = (timing.tick_ms / if timing.failover_hold_ms > 0 { 4 } else { 2 }).max(1);
-    match leader_timeout_ms {
+    match timing.leader_timeout_ms {
         0 => interval,
         timeout_ms => interval.min(heartbeat_interval(timeout_ms)),
     }

@@ -14,7 +14,8 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::error::CloseReason;
-use crate::event::{CloseCause, Event, Health};
+use crate::error::ProtocolError;
+use crate::event::{Event, Health};
 use crate::ids::{Epoch, LinkId, Sid, Zxid};
 use crate::invariant::{Checked, invariant};
 use crate::jute::Put;
@@ -284,7 +285,7 @@ impl Leader {
                         "a voter has a newer history than this leader, whose own data may be incomplete",
                     ));
                 }
-                return Err(CloseReason::Misbehaved(CloseCause::NewerHistory.text()));
+                return Err(CloseReason::Misbehaved(ProtocolError::NewerHistory));
             }
             if !empty || self.discovery.census.counts_empty_voters(self.discovery.own) {
                 self.discovery.promise(sid, !h.doubtful, ctx.verifier);

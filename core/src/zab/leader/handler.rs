@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::heartbeats::Liveness;
 use crate::config::PeerConfig;
 use crate::disk::ReaderId;
-use crate::event::{CloseCause, Outbox};
+use crate::error::Timeout;
+use crate::event::Outbox;
 use crate::histogram::Histogram;
 use crate::ids::{Epoch, LinkId, Millis, Sid, Zxid};
 use crate::invariant::{Checked, invariant};
@@ -151,8 +152,6 @@ pub struct Handler {
     pub early_acks: Vec<Zxid>,
     /// The number of PINGs queued since UPTODATE, and the number of echoes received.
     pub pings: (u64, u64),
-    /// Has no effect. The leader numbers its rounds of PINGs for all learners.
-    pub confirm_at: Option<u64>,
     /// Whether [`TinyLearnerQueues`](crate::knob::Knob::TinyLearnerQueues) is on.
     pub(super) has_tiny_queue: bool,
     /// Whether the leader has closed the link, so that this handler is about to be dropped.
@@ -210,7 +209,6 @@ impl Handler {
             owes: Zxid::ZERO,
             early_acks: Vec::new(),
             pings: (0, 0),
-            confirm_at: None,
             has_tiny_queue: false,
             closed: false,
             packets: PacketCounts::default(),
@@ -234,17 +232,17 @@ impl Handler {
 
     /// Returns the reason to disconnect the learner if it has been silent for too long or its sync has stalled.
     #[must_use]
-    pub fn is_silent(&self, now: Millis, cfg: &PeerConfig) -> Option<&'static str> {
+    pub fn is_silent(&self, now: Millis, cfg: &PeerConfig) -> Option<Timeout> {
         let timing = &cfg.timing;
         let (init, sync) = (timing.tick_ms * timing.init_limit, timing.tick_ms * timing.sync_limit);
         let pings_expected =
             self.stage == Stage::Up || (self.beats && !matches!(self.stage, Stage::Info | Stage::EpochPending));
         plant!(cfg.mutants, SilentLearnersHaveInitLimit => let pings_expected = self.stage == Stage::Up);
         if now - self.heard_ms > if pings_expected { sync } else { init } {
-            return Some(CloseCause::SilentLearner.text());
+            return Some(Timeout::SilentLearner);
         }
         (self.stage != Stage::Up && now - self.advanced_ms > init)
-            .then_some("the learner did not sync within initLimit")
+            .then_some(Timeout::Other("the learner did not sync within initLimit"))
     }
 
     /// Returns whether the leader forwards new proposals and commits to this learner.

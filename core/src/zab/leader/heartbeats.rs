@@ -14,7 +14,7 @@ use super::{Leader, Mode};
 use crate::event::Outbox;
 use crate::ids::{Millis, Sid, Zxid};
 use crate::suspicion::Suspicion;
-use crate::zab::{Ctx, RoleOptions};
+use crate::zab::Ctx;
 
 /// The longest recent round trip shrinks by 1/N with each echo.
 const DECAY_DIVISOR: Millis = 64;
@@ -56,8 +56,7 @@ impl Liveness {
 }
 
 impl Heartbeats {
-    pub(super) fn new(options: RoleOptions, now: Millis) -> Self {
-        let least_ms = options.leader_timeout_ms;
+    pub(super) fn new(least_ms: Millis, now: Millis) -> Self {
         let facts = Facts { least_ms, round_trip_ms: least_ms, ..Facts::default() };
         Self { facts, is_active: least_ms > 0, sent_ms: now, doubts_since: None }
     }
@@ -118,8 +117,8 @@ impl Leader {
 
     /// Counts the silence of each learner before the periodic PINGs, which were due at `due`.
     pub(super) fn count_silence(&mut self, due: Millis, ctx: &Ctx<'_>) {
-        let timeout_ms = self.options.leader_timeout_ms;
-        let (now, interval) = (ctx.now.mono_ms, ping_interval(timeout_ms, ctx));
+        let timeout_ms = ctx.cfg.timing.leader_timeout_ms;
+        let (now, interval) = (ctx.now.mono_ms, ping_interval(ctx));
         let previous = core::mem::replace(&mut self.heartbeats.sent_ms, now);
         if timeout_ms == 0 {
             return;
@@ -151,7 +150,7 @@ impl Leader {
     ///
     /// Nothing is sent on the election connections before the timeout has passed, because TCP would back off there too.
     pub(super) fn check_quorum(&mut self, ctx: &Ctx<'_>) {
-        let (heartbeats, interval) = (&self.heartbeats, ping_interval(self.options.leader_timeout_ms, ctx));
+        let (heartbeats, interval) = (&self.heartbeats, ping_interval(ctx));
         // The learner was last heard during the interval before the first one that counts.
         let is_heard = |h: &Handler| {
             h.heard_ms >= heartbeats.sent_ms || h.liveness.silent_ms + interval < heartbeats.timeout(&h.liveness).ms
@@ -165,8 +164,8 @@ impl Leader {
     }
 
     #[inline]
-    pub(crate) fn suspicion(&self) -> Option<Suspicion> {
-        let (leader, epoch, timeout_ms) = (self.me, self.epoch, self.options.leader_timeout_ms);
+    pub(crate) fn suspicion(&self, timeout_ms: Millis) -> Option<Suspicion> {
+        let (leader, epoch) = (self.me, self.epoch);
         self.heartbeats.doubts_since.map(|since| Suspicion { leader, epoch, since, timeout_ms })
     }
 }

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::error::CloseReason;
-use crate::event::CloseCause;
+use crate::error::ProtocolError;
 use crate::ids::SessionId;
 use crate::ids::{LinkId, Sid, Zxid};
 use crate::jute::Reader;
@@ -67,7 +67,7 @@ impl Leader {
         match (h.stage, p.kind) {
             (Stage::Info, kind::FOLLOWERINFO | kind::OBSERVERINFO) => self.on_learner_info(h, p, ctx),
             (Stage::Info, _) => {
-                Err(CloseReason::Misbehaved("the first packet is neither FOLLOWERINFO nor OBSERVERINFO"))
+                Err(CloseReason::misbehaved("the first packet is neither FOLLOWERINFO nor OBSERVERINFO"))
             }
             (Stage::AckEpoch, kind::ACKEPOCH) => {
                 let current = decode_ack_epoch(p.data).map_err(CloseReason::Undecodable)?;
@@ -78,10 +78,10 @@ impl Leader {
                 }
                 Ok(())
             }
-            (Stage::AckEpoch, _) => Err(CloseReason::Misbehaved("expected ACKEPOCH")),
+            (Stage::AckEpoch, _) => Err(CloseReason::misbehaved("expected ACKEPOCH")),
             (Stage::Forwarding, kind::ACK) => {
                 plant!(ctx.cfg.mutants, ProposalAckedBeforeNewLeader => if p.zxid != Zxid::new(self.epoch, 0) {
-                    return Err(CloseReason::Misbehaved("received the ACK of a proposal before the ACK of NEWLEADER"));
+                    return Err(CloseReason::misbehaved("received the ACK of a proposal before the ACK of NEWLEADER"));
                 });
                 if p.zxid == Zxid::new(self.epoch, 0) {
                     self.newleader_acked(h, ctx);
@@ -94,7 +94,7 @@ impl Leader {
             (Stage::Forwarding, kind::PING) => Ok(()),
             (Stage::Acked | Stage::Up, _) => self.on_broadcast_packet(h, p, ctx),
             (Stage::EpochPending | Stage::Waiting | Stage::Feeding(_) | Stage::Forwarding, _) => {
-                Err(CloseReason::Misbehaved("unexpected packet during synchronisation"))
+                Err(CloseReason::misbehaved("unexpected packet during synchronisation"))
             }
         }
     }
@@ -102,7 +102,7 @@ impl Leader {
     fn on_learner_info(&mut self, h: &mut Handler, p: &Packet<'_>, ctx: &mut Ctx<'_>) -> Result<(), CloseReason> {
         let info = LearnerInfo::decode(p.data.unwrap_or_default()).map_err(CloseReason::Undecodable)?;
         if info.protocol < LearnerInfo::PROTOCOL {
-            return Err(CloseReason::Misbehaved("the learner uses a protocol older than ZAB 1.0"));
+            return Err(CloseReason::misbehaved("the learner uses a protocol older than ZAB 1.0"));
         }
         if self.mode == Mode::ObserverMaster && p.kind != kind::OBSERVERINFO {
             return Err(CloseReason::Refused(
@@ -110,7 +110,7 @@ impl Leader {
             ));
         }
         if info.sid == ctx.cfg.sid {
-            return Err(CloseReason::Misbehaved(CloseCause::DuplicateId.text()));
+            return Err(CloseReason::Misbehaved(ProtocolError::DuplicateId));
         }
         let mut extra = Reader::new(p.data.unwrap_or_default().get(20..).unwrap_or_default());
         let runs_quorate = extra.i32() == Ok(QUORATE_MARKER);
@@ -136,7 +136,7 @@ impl Leader {
         // The learner may know that a reconfiguration has committed while it is still uncommitted in the leader's log.
         let logged = || ctx.cfg.features.reconfig && ctx.history.proposal_of_members(info.config_version).is_some();
         if info.config_version > version && !logged() {
-            return Err(CloseReason::Misbehaved("the learner has a newer configuration than this leader"));
+            return Err(CloseReason::misbehaved("the learner has a newer configuration than this leader"));
         }
         h.sid = Some(info.sid);
         // The learner may not know yet that it has become a voter, and the new configuration may need its vote.
@@ -150,7 +150,7 @@ impl Leader {
         h.confirms_contact = has(FLAG_CONTACT) && ctx.cfg.timing.failover_hold_ms > 0;
         h.awaits_moves = has(FLAG_AWAITS_MOVES);
         h.holds_clients = has(FLAG_HOLDS);
-        h.liveness.pre_votes = has(FLAG_PRE_VOTE) && self.options.leader_timeout_ms > 0;
+        h.liveness.pre_votes = has(FLAG_PRE_VOTE) && ctx.cfg.timing.leader_timeout_ms > 0;
         if !h.liveness.pre_votes {
             self.stop_pre_votes(ctx);
         }

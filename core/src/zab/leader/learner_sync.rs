@@ -77,7 +77,7 @@ impl Leader {
 
     /// Returns whether [`Knob::NeedlessSnap`] applies to a sync that starts now.
     fn prefers_snapshot(&self, ctx: &Ctx<'_>) -> bool {
-        self.options.knobs.has(Knob::NeedlessSnap)
+        ctx.cfg.knobs.has(Knob::NeedlessSnap)
             && ctx.disk.newest_snapshot().is_some()
             && nth_random(ctx.cfg.seed, ctx.now.mono_ms.unsigned_abs()).is_multiple_of(3)
     }

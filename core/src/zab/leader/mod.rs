@@ -27,14 +27,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::PeerConfig;
 use crate::error::CloseReason;
-use crate::event::{Action, CloseCause, Event, LinkEvent, Port};
+use crate::error::Timeout;
+use crate::event::{Action, Event, LinkEvent, Port};
 use crate::hash::nth_random;
 use crate::ids::{Epoch, LinkId, Millis, SessionId, Sid, Zxid};
 use crate::knob::Knob;
 use crate::mutant::plant;
 use crate::quorum::{Census, Tally};
 use crate::wire::txnlog::Record;
-use crate::zab::{Ctx, Effect, RoleOptions, disk_is_behind, log, payload_hash};
+use crate::zab::{Ctx, Effect, Listing, disk_is_behind, log, payload_hash};
 use confirm::{ConfirmationQueue, SyncOrigin};
 use confirmed_contact::ping_interval;
 use contact::Contact;
@@ -45,7 +46,6 @@ pub(crate) use lag::Response;
 use reconfig::PendingReconfig;
 use rounds::Round;
 pub(crate) use slow_disk::SlowDisks;
-pub(crate) use timeout::LeaderTimeout;
 use transfer::Transferee;
 
 /// The most proposals that a leader makes before [`Knob::EarlyStepDown`] ends its epoch.
@@ -115,7 +115,7 @@ struct Outstanding {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Leader {
     me: Sid,
-    pub(crate) options: RoleOptions,
+    pub(crate) listing: Listing,
     pub(crate) mode: Mode,
     /// Whether learners may forward the writes of Keeper's dialect.
     pub(crate) keeper_writes: bool,
@@ -156,22 +156,17 @@ pub struct Leader {
 impl Leader {
     /// Creates the leader after an election win, and listens for learners (docs/protocol/quorum.md 4, step 1).
     ///
-    /// `max_accepted` is the highest known accepted epoch of any voter; the new epoch will be higher. `all_empty` is
-    /// whether every voter took part in the election and none has a history.
+    /// `max_accepted` is the highest known accepted epoch of any voter; the new epoch will be higher.
     #[must_use]
-    pub fn elected(max_accepted: Epoch, all_empty: bool, ctx: &mut Ctx<'_>) -> Self {
-        Self::elected_with(max_accepted, Census::default().concluded(all_empty, false), RoleOptions::default(), ctx)
-    }
-
-    pub(crate) fn elected_with(max_accepted: Epoch, census: Census, options: RoleOptions, ctx: &mut Ctx<'_>) -> Self {
+    pub(crate) fn elected(max_accepted: Epoch, census: Census, listing: Listing, ctx: &mut Ctx<'_>) -> Self {
         if let Some(own) = ctx.cfg.ensemble.as_ref().and_then(|own| own.member(ctx.cfg.sid))
             && ctx.cfg.observer_port.is_some()
         {
             // As an observer master, this server may have used another address for the quorum port.
-            ctx.out.push(Action::Event(Event::PortMoves { port: Port::Quorum, address: own.quorum_list() }));
+            ctx.out.push(Action::Rebind { port: Port::Quorum, address: own.quorum_list() });
         }
         ctx.out.push(Action::Listen(Port::Quorum));
-        let mut leader = Self::new(options, ctx, Phase::Gathering, Discovery::new(max_accepted, census, ctx));
+        let mut leader = Self::new(listing, ctx, Phase::Gathering, Discovery::new(max_accepted, census, ctx));
         // Servers that elected this one connect immediately, and only this timeout reveals that they follow another.
         let timing = &ctx.cfg.timing;
         leader.deadline = ctx.now.mono_ms + timing.tick_ms * timing.sync_limit.min(timing.init_limit);
@@ -184,12 +179,8 @@ impl Leader {
 
     /// Creates the leader of a standalone server. It is established at once, in the epoch of its last zxid.
     #[must_use]
-    pub fn standalone(ctx: &mut Ctx<'_>) -> Self {
-        Self::standalone_with(RoleOptions::default(), ctx)
-    }
-
-    pub(crate) fn standalone_with(options: RoleOptions, ctx: &mut Ctx<'_>) -> Self {
-        let mut leader = Self::new(options, ctx, Phase::Broadcast, Discovery::new(0, Census::default(), ctx));
+    pub(crate) fn standalone(listing: Listing, ctx: &mut Ctx<'_>) -> Self {
+        let mut leader = Self::new(listing, ctx, Phase::Broadcast, Discovery::new(0, Census::default(), ctx));
         leader.epoch = leader.initial.epoch();
         leader.last_proposed = leader.initial;
         ctx.history.commit_to(leader.initial);
@@ -199,8 +190,8 @@ impl Leader {
 
     /// Creates the leader side of an observer master, which proposes nothing and needs no quorum.
     #[must_use]
-    pub(crate) fn observer_master(epoch: Epoch, keeper_writes: bool, options: RoleOptions, ctx: &Ctx<'_>) -> Self {
-        let mut leader = Self::new(options, ctx, Phase::Broadcast, Discovery::new(0, Census::default(), ctx));
+    pub(crate) fn observer_master(epoch: Epoch, keeper_writes: bool, listing: Listing, ctx: &Ctx<'_>) -> Self {
+        let mut leader = Self::new(listing, ctx, Phase::Broadcast, Discovery::new(0, Census::default(), ctx));
         leader.mode = Mode::ObserverMaster;
         leader.epoch = epoch;
         leader.last_proposed = ctx.history.committed();
@@ -208,11 +199,11 @@ impl Leader {
         leader
     }
 
-    fn new(options: RoleOptions, ctx: &Ctx<'_>, phase: Phase, discovery: Discovery) -> Self {
+    fn new(listing: Listing, ctx: &Ctx<'_>, phase: Phase, discovery: Discovery) -> Self {
         let initial = ctx.history.last();
         Self {
             me: ctx.cfg.sid,
-            options,
+            listing,
             mode: if ctx.cfg.ensemble.is_some() { Mode::Ensemble } else { Mode::Standalone },
             keeper_writes: ctx.cfg.features.keeper_writes,
             logs_moves_since: None,
@@ -230,10 +221,10 @@ impl Leader {
             confirm: ConfirmationQueue::default(),
             round: Round::default(),
             confirming_round: Round::default(),
-            next_ping: ctx.now.mono_ms + ping_interval(options.leader_timeout_ms, ctx),
+            next_ping: ctx.now.mono_ms + ping_interval(ctx),
             next_check: ctx.now.mono_ms + ctx.cfg.timing.tick_ms,
             contact: Contact::new(ctx.now.mono_ms),
-            heartbeats: heartbeats::Heartbeats::new(options, ctx.now.mono_ms),
+            heartbeats: heartbeats::Heartbeats::new(ctx.cfg.timing.leader_timeout_ms, ctx.now.mono_ms),
             change: None,
             inherited: None,
             successor: None,
@@ -305,7 +296,7 @@ impl Leader {
         plant!(ctx.cfg.mutants, LeaderCountsItselfBeforeFsync => let acks = self.own_ack(ctx));
         self.outstanding.push_back(Outstanding { zxid: record.zxid, since: ctx.now.mono_ms, acks });
         ctx.history.push(record);
-        if self.options.knobs.has(Knob::EarlyStepDown) && self.is_early_end(ctx.cfg) {
+        if ctx.cfg.knobs.has(Knob::EarlyStepDown) && self.is_early_end(ctx.cfg) {
             ctx.out.event(Event::KnobUsed(Knob::EarlyStepDown));
             ctx.effects.push(Effect::StepDown("stepping down early, as a test has requested"));
         }
@@ -466,7 +457,7 @@ impl Leader {
             self.confirm.echo(ctx.verifier, sid);
         }
         if round.is_heartbeat {
-            h.liveness.measure(ctx.now.mono_ms - round.sent_ms, self.options.leader_timeout_ms);
+            h.liveness.measure(ctx.now.mono_ms - round.sent_ms, ctx.cfg.timing.leader_timeout_ms);
         }
         self.note_reading(h, round, reading, ctx);
     }
@@ -537,11 +528,11 @@ impl Leader {
         match event {
             LinkEvent::Opened { remote, .. } => {
                 let mut h = Handler::new(link, remote, ctx.now.mono_ms);
-                h.has_tiny_queue = self.options.knobs.has(Knob::TinyLearnerQueues);
+                h.has_tiny_queue = ctx.cfg.knobs.has(Knob::TinyLearnerQueues);
                 self.handlers.insert(link, Box::new(h));
             }
             LinkEvent::Proved { .. } => {}
-            LinkEvent::Bytes(bytes) | LinkEvent::Messages { bytes, .. } => {
+            LinkEvent::Bytes(bytes) => {
                 self.with_handler(link, ctx, |leader, h, ctx| leader.on_bytes(h, bytes, ctx));
                 self.after_bytes(link, ctx);
             }
@@ -636,7 +627,7 @@ impl Leader {
         self.review_transfer(ctx);
         if now >= self.next_ping {
             self.count_silence(self.next_ping, ctx);
-            self.next_ping = now + ping_interval(self.options.leader_timeout_ms, ctx);
+            self.next_ping = now + ping_interval(ctx);
             self.ping_waiting(ctx);
             let round = self.round.advance(now, true);
             for h in self.handlers.values_mut().filter(|h| h.forwarding()) {
@@ -665,7 +656,7 @@ impl Leader {
     pub fn stop(&mut self, ctx: &mut Ctx<'_>) {
         for (_, mut h) in core::mem::take(&mut self.handlers) {
             let is_silent = self.contact.silence && h.liveness.has_missed_heartbeat();
-            let why = if is_silent { CloseReason::Timeout(CloseCause::SilentQuorum.text()) } else { CloseReason::Done };
+            let why = if is_silent { CloseReason::Timeout(Timeout::SilentQuorum) } else { CloseReason::Done };
             Self::drop_handler(&mut h, why, ctx);
         }
         if self.mode != Mode::Standalone {

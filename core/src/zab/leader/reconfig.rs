@@ -128,7 +128,7 @@ impl Leader {
         // A list in the log does not count if it is that of another ensemble.
         let logged = || ctx.history.newest_members().filter(|_| ctx.verifier.is_joint());
         let pending = || self.inherited.clone().or_else(logged);
-        let needs_version = own.version == 0 || (self.options.has_foreign_disk && !self.established());
+        let needs_version = own.version == 0 || (self.listing.has_foreign_disk && !self.established());
         match if self.established() { None } else { pending() } {
             Some(text) => text,
             // The version must be newer than that of any joining server, and of another ensemble's lists in the log.

@@ -62,7 +62,7 @@ impl Leader {
         // A tick later the leader would step down, and at the limit on memory the commits stop.
         let must_leave = self.is_blocked_by_disk(timing.tick_ms * (timing.sync_limit - 1), ctx)
             || ctx.history.ahead_bytes() > ctx.history.slow_log_bytes(&ctx.cfg.limits) / 2;
-        if !must_leave || lag_ms < SLOW_LOG_MS || !self.options.transfers_on_slow_disk || self.changes_members() {
+        if !must_leave || lag_ms < SLOW_LOG_MS || !ctx.cfg.features.transfers_on_slow_disk || self.changes_members() {
             return;
         }
         // Without a quorum of healthy disks, the next leader would have to pass leadership on again.

@@ -78,8 +78,7 @@ impl Learner {
     pub(super) fn add_to_batch(&mut self, p: &Packet<'_>, ctx: &mut Ctx<'_>) {
         self.batches.bytes += p.data.map_or(0, <[u8]>::len);
         let is_full = self.batches.bytes > ctx.cfg.limits.learner_queue_bytes / BATCH_DIVISOR;
-        let is_early =
-            !is_full && self.batches.bytes > TINY_BATCH_BYTES && self.options.knobs.has(Knob::TinySyncBatches);
+        let is_early = !is_full && self.batches.bytes > TINY_BATCH_BYTES && ctx.cfg.knobs.has(Knob::TinySyncBatches);
         if (is_full || is_early) && (!self.has_snapshot_to_install() || self.may_install(ctx)) {
             if is_early {
                 ctx.out.event(Event::KnobUsed(Knob::TinySyncBatches));
@@ -98,7 +97,7 @@ impl Learner {
     pub(super) fn log_batch(&mut self, ctx: &mut Ctx<'_>) {
         for record in ctx.history.after(ctx.disk.last_logged().max(ctx.history.floor())) {
             log(record, ctx.cfg, ctx.disk, ctx.out);
-            if self.options.knobs.has(Knob::TinySyncBatches) {
+            if ctx.cfg.knobs.has(Knob::TinySyncBatches) {
                 // The first record gets a write of its own, so the batch becomes durable in two steps.
                 ctx.disk.flush(ctx.now, ctx.out);
             }

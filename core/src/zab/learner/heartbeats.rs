@@ -42,7 +42,7 @@ impl Learner {
         let mut data = Reader::new(p.data.unwrap_or_default());
         if let Ok(timeout_ms) = data.i32()
             && self.leader_sends_timeout()
-            && self.options.leader_timeout_ms > 0
+            && ctx.cfg.timing.leader_timeout_ms > 0
         {
             self.silence.timeout_ms = Some(timeout_ms.max(0).into());
             let is_active = self.has_fast_detection();

@@ -28,7 +28,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::{MemberKind, Timing};
 use crate::error::CloseReason;
-use crate::event::{Action, CloseCause, Event, Health, LinkEvent, Port};
+use crate::error::ProtocolError;
+use crate::event::{Action, Event, Health, LinkEvent, Port};
 use crate::ids::{Epoch, LinkId, Millis, SessionId, Sid, Zxid};
 use crate::jute::{Put, Reader};
 use crate::mutant::plant;
@@ -40,7 +41,7 @@ use crate::zab::extensions::{
     FLAG_ADDRESS, FLAG_AWAITS_MOVES, FLAG_CLAIM, FLAG_CONTACT, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, FLAG_HOLDS,
     FLAG_LOG_END, FLAG_PRE_VOTE, FLAG_SAMPLES, LeaderExtension, QUORATE_MARKER,
 };
-use crate::zab::{Ctx, Effect, RoleOptions, disk_is_behind, log, packet_max, send_packet};
+use crate::zab::{Ctx, Effect, Listing, disk_is_behind, log, packet_max, send_packet};
 use batches::Batches;
 use connection::Connection;
 use observer_master::ObserverMaster;
@@ -54,7 +55,7 @@ const CONNECT_TRIES: u32 = 5;
 const UNCOUNTED_EPOCH: Epoch = -1;
 
 /// The error for a skipped proposal. Within an epoch, zxids must be consecutive.
-const GAP: CloseReason = CloseReason::Misbehaved("received a PROPOSAL that leaves a gap in the zxids");
+const GAP: CloseReason = CloseReason::misbehaved("received a PROPOSAL that leaves a gap in the zxids");
 
 const LOG_HAS_STALLED: &str = "a write to the transaction log has taken longer than syncLimit";
 
@@ -109,7 +110,7 @@ pub struct Learner {
     touches: TouchTable,
     /// The number of pending REVALIDATE requests per session. A client may reconnect before a response arrives.
     asked: BTreeMap<SessionId, u32>,
-    options: RoleOptions,
+    listing: Listing,
     /// Whether the first retries are quick. After a transfer or a fast election, the leader is about to listen.
     retries_quickly: bool,
     /// The next leader, as named by the current one, and the zxid to apply before following it.
@@ -130,22 +131,12 @@ impl Learner {
 
     /// Creates a learner and starts connecting to `leader` at `address`.
     #[must_use]
-    pub fn new(
+    pub(crate) fn new(
         leader: Sid,
         address: alloc::sync::Arc<str>,
         observer: bool,
         leader_empty: bool,
-        ctx: &mut Ctx<'_>,
-    ) -> Self {
-        Self::with_options(leader, address, observer, leader_empty, RoleOptions::default(), ctx)
-    }
-
-    pub(crate) fn with_options(
-        leader: Sid,
-        address: alloc::sync::Arc<str>,
-        observer: bool,
-        leader_empty: bool,
-        options: RoleOptions,
+        listing: Listing,
         ctx: &mut Ctx<'_>,
     ) -> Self {
         let is_non_voter = ctx.cfg.features.reconfig && !ctx.verifier.is_voter(ctx.cfg.sid);
@@ -161,7 +152,7 @@ impl Learner {
             holds_clients: false,
             address,
             learner_kind,
-            options,
+            listing,
             conn: None,
             stage: Stage::Connecting { retry_at: None },
             tries: 0,
@@ -183,7 +174,7 @@ impl Learner {
             acked: Zxid::ZERO,
             touches: TouchTable::new(),
             asked: BTreeMap::new(),
-            retries_quickly: options.leader_timeout_ms > 0,
+            retries_quickly: ctx.cfg.timing.leader_timeout_ms > 0,
             successor: None,
             relay: None,
             protection: Protection::default(),
@@ -285,7 +276,7 @@ impl Learner {
         match event {
             LinkEvent::Opened { .. } => self.send_learner_info(ctx),
             LinkEvent::Proved { .. } => {}
-            LinkEvent::Bytes(bytes) | LinkEvent::Messages { bytes, .. } => {
+            LinkEvent::Bytes(bytes) => {
                 self.hear(ctx.now.mono_ms);
                 self.on_bytes(bytes, ctx);
             }
@@ -326,13 +317,13 @@ impl Learner {
             (_, Some(_)) => FLAG_CONTACT,
             (_, None) => FLAG_CONTACT | FLAG_AWAITS_MOVES,
         };
-        let pre_vote = if self.options.leader_timeout_ms > 0 { FLAG_PRE_VOTE } else { 0 };
+        let pre_vote = if ctx.cfg.timing.leader_timeout_ms > 0 { FLAG_PRE_VOTE } else { 0 };
         let holds = if self.holds_clients { FLAG_HOLDS } else { 0 };
-        let address = if self.options.address.is_some() { FLAG_ADDRESS } else { 0 };
+        let address = if self.listing.address.is_some() { FLAG_ADDRESS } else { 0 };
         data.put_i32(FLAG_HEARTBEATS | FLAG_CLAIM | FLAG_SAMPLES | history | failover | pre_vote | holds | address);
         self.put_claim(&mut data, ctx);
         log_end.into_iter().flat_map(|(epoch, zxid)| [epoch, zxid.0]).for_each(|field| data.put_i64(field));
-        self.options.address.into_iter().for_each(|checksum| data.put_i32(checksum as i32));
+        self.listing.address.into_iter().for_each(|checksum| data.put_i32(checksum as i32));
         let packet_kind = if self.is_observer() { kind::OBSERVERINFO } else { kind::FOLLOWERINFO };
         let accepted = Zxid::new(ctx.disk.accepted_epoch(), 0);
         self.stage = Stage::LeaderInfo;
@@ -420,7 +411,7 @@ impl Learner {
             Stage::LeaderInfo if p.kind == kind::CONFLICT => {
                 Err(self.refuse(p.zxid, matches!(p.data, Some([1 | 2])), p.data == Some(&[2]), ctx))
             }
-            Stage::LeaderInfo => Err(CloseReason::Misbehaved("expected LEADERINFO")),
+            Stage::LeaderInfo => Err(CloseReason::misbehaved("expected LEADERINFO")),
             Stage::Start => self.on_sync_start(p, ctx),
             Stage::History => self.on_history(p, ctx),
             Stage::Acked | Stage::Up => self.on_broadcast_packet(p, ctx),
@@ -440,7 +431,7 @@ impl Learner {
         self.on_verdict();
         if epoch < accepted {
             self.check_old_epoch(p.zxid, ctx);
-            return Err(CloseReason::Misbehaved(CloseCause::StaleEpoch.text()));
+            return Err(CloseReason::Misbehaved(ProtocolError::StaleEpoch));
         }
         self.confirmed_ms = self.leader_confirms_contact().then_some(Millis::MIN);
         if self.may_be_counted() {
@@ -493,7 +484,7 @@ impl Learner {
         let (zxid, payload) = (p.zxid, p.data.unwrap_or_default());
         let (header, txn, _) = decode_record(payload).map_err(CloseReason::Undecodable)?;
         if header.zxid != zxid {
-            return Err(CloseReason::Misbehaved("the zxid of a PROPOSAL differs from the zxid of its transaction"));
+            return Err(CloseReason::misbehaved("the zxid of a PROPOSAL differs from the zxid of its transaction"));
         }
         let last = ctx.history.last();
         if zxid <= last {
@@ -503,7 +494,7 @@ impl Learner {
             return if artefact || matches!(self.stage, Stage::History) {
                 Ok(false)
             } else {
-                Err(CloseReason::Misbehaved("received a PROPOSAL out of order"))
+                Err(CloseReason::misbehaved("received a PROPOSAL out of order"))
             };
         }
         if zxid.counter() == 0 && matches!(txn, crate::wire::txn::Txn::Error(_)) {
@@ -511,7 +502,7 @@ impl Learner {
             return Ok(false);
         }
         if zxid.epoch() > self.epoch {
-            return Err(CloseReason::Misbehaved("received a PROPOSAL from an epoch later than the leader's"));
+            return Err(CloseReason::misbehaved("received a PROPOSAL from an epoch later than the leader's"));
         }
         let is_next = zxid == last.next() || (zxid.epoch() > last.epoch() && zxid.counter() == 1);
         plant!(ctx.cfg.mutants, ObserverMissesCommitsBeforeUpToDate => let is_next = is_next || self.is_observer());
@@ -526,7 +517,7 @@ impl Learner {
     /// Fails if the log has stalled, as a ZooKeeper leader would find (docs/protocol/quorum.md 1, proposal-ack check).
     fn check_log_progress(ctx: &Ctx<'_>) -> Result<(), CloseReason> {
         if ctx.disk.writing_ms(ctx.now.mono_ms) > ctx.cfg.timing.tick_ms * ctx.cfg.timing.sync_limit {
-            return Err(CloseReason::Timeout(LOG_HAS_STALLED));
+            return Err(CloseReason::timeout(LOG_HAS_STALLED));
         }
         Ok(())
     }
@@ -673,7 +664,7 @@ impl Learner {
         let next = ctx.history.next_undecided();
         plant!(ctx.cfg.mutants, CommitBehindNewLeaderIsAnError => let next = self.unless_synced(next));
         if next != Some(zxid) {
-            return Err(CloseReason::Misbehaved("received a COMMIT that does not match the next pending transaction"));
+            return Err(CloseReason::misbehaved("received a COMMIT that does not match the next pending transaction"));
         }
         let before = ctx.history.committed();
         ctx.history.commit_to(zxid);

@@ -10,7 +10,7 @@ use alloc::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use crate::event::{Action, Event, LinkEvent, Port};
+use crate::event::{Action, LinkEvent, Port};
 use crate::ids::{LinkId, Millis, SessionId, Sid, Zxid};
 use crate::invariant::{Checked, invariant};
 use crate::mutant::plant;
@@ -44,9 +44,9 @@ impl Learner {
         let own = ctx.cfg.ensemble.as_ref().filter(|_| self.conn.is_some()).and_then(|own| own.member(ctx.cfg.sid));
         if let (Some(port), Some(own), None, false) = (ctx.cfg.observer_port, own, &self.relay, self.is_observer()) {
             let address = own.list_with_port(port);
-            ctx.out.push(Action::Event(Event::PortMoves { port: Port::Quorum, address }));
+            ctx.out.push(Action::Rebind { port: Port::Quorum, address });
             ctx.out.push(Action::Listen(Port::Quorum));
-            let mut zab = Leader::observer_master(self.epoch, self.leader_prepares_keeper_writes(), self.options, ctx);
+            let mut zab = Leader::observer_master(self.epoch, self.leader_prepares_keeper_writes(), self.listing, ctx);
             zab.logs_moves_since = self.leader_logs_moves_since();
             zab.logs_refusals = self.leader_logs_refusals();
             zab.relay_fast_detection(self.has_fast_detection());

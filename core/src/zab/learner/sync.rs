@@ -16,7 +16,7 @@ impl Learner {
     pub(super) fn on_sync_start(&mut self, p: &Packet<'_>, ctx: &mut Ctx<'_>) -> Result<(), CloseReason> {
         let sync = matches!(p.kind, kind::DIFF | kind::TRUNC | kind::SNAP);
         if sync && !(0..=self.epoch).contains(&p.zxid.epoch()) {
-            return Err(CloseReason::Misbehaved("the sync names a zxid outside this leader's epochs"));
+            return Err(CloseReason::misbehaved("the sync names a zxid outside this leader's epochs"));
         }
         if sync && self.epoch > ctx.disk.accepted_epoch() {
             // A non-voter accepts the epoch only now. A sync proves that a quorum has accepted it, so the next leader's
@@ -27,7 +27,7 @@ impl Learner {
         match p.kind {
             kind::DIFF => {
                 if self.clean && ctx.history.last() != Zxid::ZERO {
-                    return Err(CloseReason::Misbehaved("received DIFF after requesting a full snapshot"));
+                    return Err(CloseReason::misbehaved("received DIFF after requesting a full snapshot"));
                 }
                 plant!(ctx.cfg.mutants, DiffHeaderCountsAsCommitted => ctx.history.commit_to(p.zxid));
                 self.adopt_provenance(ctx);
@@ -53,7 +53,7 @@ impl Learner {
             }
             // The leader would mistake a reply for the ACK of NEWLEADER (docs/protocol/quorum.md 5.2).
             kind::PING => {}
-            _ => return Err(CloseReason::Misbehaved("expected DIFF, TRUNC or SNAP")),
+            _ => return Err(CloseReason::misbehaved("expected DIFF, TRUNC or SNAP")),
         }
         Ok(())
     }
@@ -138,7 +138,7 @@ impl Learner {
             kind::COMMIT => self.commit_in_sync(p.zxid, ctx),
             kind::NEWLEADER => {
                 if p.zxid.epoch() != self.epoch {
-                    return Err(CloseReason::Misbehaved("NEWLEADER has a different epoch than LEADERINFO"));
+                    return Err(CloseReason::misbehaved("NEWLEADER has a different epoch than LEADERINFO"));
                 }
                 self.check_end(ctx.history.last(), ctx)?;
                 self.configuration = Bytes::copy_from_slice(p.data.unwrap_or_default());
@@ -156,7 +156,7 @@ impl Learner {
                 self.batches.on_ping(p);
                 Ok(())
             }
-            _ => Err(CloseReason::Misbehaved("unexpected packet during synchronisation")),
+            _ => Err(CloseReason::misbehaved("unexpected packet during synchronisation")),
         }
     }
 
@@ -166,7 +166,7 @@ impl Learner {
         }
         let next = ctx.history.after(self.sync_committed.max(ctx.history.floor())).next().map(|r| r.zxid);
         if next != Some(zxid) {
-            return Err(CloseReason::Misbehaved("received a COMMIT that does not match the next pending transaction"));
+            return Err(CloseReason::misbehaved("received a COMMIT that does not match the next pending transaction"));
         }
         self.sync_committed = zxid;
         Ok(())

@@ -2,7 +2,7 @@
 
 use crate::config::PeerConfig;
 use crate::error::CloseReason;
-use crate::event::CloseCause;
+use crate::error::Timeout;
 use crate::ids::{Millis, Zxid};
 use crate::mutant::plant;
 use crate::wire::packet::kind;
@@ -27,10 +27,10 @@ impl Learner {
         }
         if now >= self.stage_deadline(ctx.cfg) {
             let why = match self.stage {
-                Stage::Connecting { .. } => "could not connect to the leader in time",
-                Stage::Acked | Stage::Up if self.is_paused() => LOG_HAS_STALLED,
-                Stage::Acked | Stage::Up => CloseCause::SilentLeader.text(),
-                _ => "synchronisation with the leader timed out",
+                Stage::Connecting { .. } => Timeout::Other("could not connect to the leader in time"),
+                Stage::Acked | Stage::Up if self.is_paused() => Timeout::Other(LOG_HAS_STALLED),
+                Stage::Acked | Stage::Up => Timeout::SilentLeader,
+                _ => Timeout::Other("synchronisation with the leader timed out"),
             };
             self.close(CloseReason::Timeout(why), ctx);
         }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use quorate_core::config::{Configuration, Ensemble, Member, MemberKind, PeerConfig, PeerOptions};
+use quorate_core::config::{Configuration, Ensemble, Member, MemberKind, PeerConfig};
 use quorate_core::error::{CloseReason, DiskError};
 use quorate_core::event::{Action, DiskOp, DiskReply, Event, Input, LinkEvent, Outbox, Port, Role};
 use quorate_core::ids::{DiskOpId, LinkId, Millis, Now, SessionId, Sid};
@@ -91,11 +91,10 @@ impl Cluster {
         let configuration = Configuration::new(Ensemble { members: members.collect(), version: 0 });
         let servers = sids.iter().map(|sid| {
             let ensemble = ensemble.then(|| configuration.clone());
-            let cfg = PeerConfig { sid: Sid(*sid), ensemble, ..cfg.clone() };
-            let mut options = PeerOptions::default();
+            let mut cfg = PeerConfig { sid: Sid(*sid), ensemble, ..cfg.clone() };
             // This disk stores nothing.
-            options.file_check_interval_ms = 0;
-            let peer = Peer::with_options(cfg, options, now);
+            cfg.storage.file_check_interval_ms = 0;
+            let peer = Peer::new(cfg, now);
             Server { peer, out: Outbox::new(), accepted: LinkId::ACCEPTED, listens: BTreeSet::new() }
         });
         let mut cluster = Self {
@@ -285,7 +284,7 @@ impl Cluster {
             Action::FourLetter { link, .. } => self.client(s, ClientEvent::Word(*link)),
             Action::Event(Event::SessionExpired { session, .. }) => _ = self.expired.insert(*session),
             Action::Event(Event::DigestMismatch { .. }) => panic!("server {s}: {action:?}"),
-            Action::Event(Event::Login(_) | Event::PortMoves { .. }) => {
+            Action::Login(_) | Action::Rebind { .. } => {
                 unreachable!("SASL and reconfiguration are not configured")
             }
             Action::Event(_) => {}

@@ -173,6 +173,7 @@ impl Store {
                 synced.iter().for_each(|e| relink(&mut self.durable, e));
                 Ok(DiskReply::Done)
             }
+            DiskOp::Evict(name) => self.inode(name).map(|_| DiskReply::Done),
             DiskOp::ReadRange(name, at, len) => {
                 let bytes = &self.inode(name)?.bytes;
                 let from = (*at as usize).min(bytes.len());

@@ -73,6 +73,7 @@ impl Disk {
                 let names = self.volatile.iter().filter(|(name, _)| name.dir == *dir);
                 self.durable.extend(names.map(|(name, i)| (name.clone(), *i)));
             }
+            DiskOp::Evict(name) => _ = self.file(name)?,
             DiskOp::ReadRange(name, at, len) => {
                 let bytes = &self.file(name)?.volatile;
                 let at = (*at as usize).min(bytes.len());

@@ -378,6 +378,7 @@ pub fn disk_op(op: &DiskOp) -> (&'static str, String) {
         DiskOp::Unlink(n) => (of(n), format!("unlink {}", file_name(n))),
         DiskOp::FsyncDir(Dir::Side) => ("side", "fsync directory side".into()),
         DiskOp::FsyncDir(dir) => ("disk", format!("fsync directory {}", dir_name(*dir))),
+        DiskOp::Evict(n) => ("reads", format!("evict {}", file_name(n))),
         DiskOp::ReadRange(n, at, len) => ("reads", format!("read {} at {at} up to {len}", file_name(n))),
         DiskOp::Preserve { file, set, copy } => {
             ("disk", format!("keep {}{} in {set}", if *copy { "a copy of " } else { "" }, file_name(file)))

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_core::config::{Configuration, Ensemble, Member, MemberKind, PeerConfig, PeerOptions};
+use quorate_core::config::{Configuration, Ensemble, Member, MemberKind, PeerConfig};
 use quorate_core::event::{AdminCommand, Dir, FileName, Input, Port, Resolution};
 use quorate_core::ids::{Position, Sid, Zxid};
 use quorate_core::peer::OwnSyncs;
@@ -78,7 +78,6 @@ fn ranges(zxids: &[Zxid]) -> String {
 /// The state that a script keeps between commands.
 pub struct Script {
     base: PeerConfig,
-    options: PeerOptions,
     pub config_text: String,
     members: Vec<String>,
     pub clients: BTreeMap<String, Client>,
@@ -89,13 +88,7 @@ impl Default for Script {
         let mut base = PeerConfig { trace: true, ..PeerConfig::default() };
         base.timing.tick_ms = 2000;
         base.storage.prealloc_bytes = 0;
-        Self {
-            base,
-            options: PeerOptions::default(),
-            config_text: String::new(),
-            members: Vec::new(),
-            clients: BTreeMap::new(),
-        }
+        Self { base, config_text: String::new(), members: Vec::new(), clients: BTreeMap::new() }
     }
 }
 
@@ -160,7 +153,7 @@ impl Script {
             "alone" => {
                 let mut cfg = self.base.clone();
                 cfg.sid = Sid(words[1].parse().expect("servers are numbered"));
-                w.add_server(words[1], cfg, self.options.clone());
+                w.add_server(words[1], cfg);
             }
             "client" => self.client(w, words[1], words[2], &Args::new(&words[3..])),
             "admin" => {
@@ -212,8 +205,8 @@ impl Script {
     }
 
     fn configure(&mut self, args: &Args<'_>) {
-        self.options.leader_timeout_ms = args.number("detection", self.options.leader_timeout_ms);
         let c = &mut self.base;
+        c.timing.leader_timeout_ms = args.number("detection", c.timing.leader_timeout_ms);
         c.timing.tick_ms = args.number("tick", c.timing.tick_ms);
         c.timing.init_limit = args.number("init", c.timing.init_limit);
         c.timing.sync_limit = args.number("sync", c.timing.sync_limit);
@@ -267,7 +260,7 @@ impl Script {
             cfg.kind = member.kind;
             cfg.seed = member.sid.0 as u64;
             cfg.ensemble = Some(shared.clone());
-            w.add_server(&member.sid.to_string(), cfg, self.options.clone());
+            w.add_server(&member.sid.to_string(), cfg);
         }
     }
 

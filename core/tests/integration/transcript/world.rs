@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 
-use quorate_core::config::{PeerConfig, PeerOptions};
+use quorate_core::config::PeerConfig;
 use quorate_core::error::{CloseReason, DiskError};
 use quorate_core::event::{Action, DiskOp, Event, Input, Lane, LinkEvent, Outbox, Port};
 use quorate_core::ids::{LinkId, Now};
@@ -17,7 +17,6 @@ use crate::transcript::printer::{self, Shown, Tap};
 /// One server. Its `Peer` exists only while it runs, and its disk persists across restarts.
 pub struct Server {
     pub cfg: PeerConfig,
-    options: PeerOptions,
     pub peer: Option<Peer>,
     pub disk: Disk,
     out: Outbox,
@@ -138,10 +137,9 @@ impl World {
 
     // ----- servers -----------------------------------------------------------------------------------------------
 
-    pub fn add_server(&mut self, name: &str, cfg: PeerConfig, options: PeerOptions) {
+    pub fn add_server(&mut self, name: &str, cfg: PeerConfig) {
         let server = Server {
             cfg,
-            options,
             peer: None,
             disk: Disk::default(),
             out: Outbox::new(),
@@ -159,7 +157,7 @@ impl World {
         let now = self.now;
         let server = self.server(name);
         assert!(server.peer.is_none(), "server {name} is already running");
-        let mut peer = Peer::with_options(server.cfg.clone(), server.options.clone(), now);
+        let mut peer = Peer::new(server.cfg.clone(), now);
         server.out = Outbox::new();
         peer.start(now, &mut server.out);
         server.peer = Some(peer);
@@ -220,7 +218,7 @@ impl World {
                 self.server(name).listening.remove(&port_number(*port));
                 self.line("opens", &format!("{name} no longer listens for {}", port_name(*port)));
             }
-            Action::Event(Event::PortMoves { port, address }) => {
+            Action::Rebind { port, address } => {
                 self.line("opens", &format!("{name} listens for {} at {address}", port_name(*port)));
             }
             Action::Connect { link, port, address } => self.connect(name, *link, *port, address),
@@ -252,7 +250,9 @@ impl World {
                 let lane = lane_index(*lane);
                 let disk = &mut self.server(name).disk;
                 // Scripts step through and fail the operations of the protocol. Nothing waits for this advisory file.
-                if printer::disk_op(op).1.contains("lineage-provenance") && !matches!(op, DiskOp::ReadRange(..)) {
+                if printer::disk_op(op).1.contains("lineage-provenance")
+                    && !matches!(op, DiskOp::ReadRange(..) | DiskOp::Evict(_))
+                {
                     disk.execute(op).expect("the operation succeeds");
                     return;
                 }
@@ -264,7 +264,7 @@ impl World {
                     self.close(c, e);
                 }
             }
-            Action::Event(Event::Login(_)) => unreachable!("authentication is not configured"),
+            Action::Login(_) => unreachable!("authentication is not configured"),
             Action::Event(event) => self.event(name, event),
             Action::Halt(halt) => {
                 self.line("state", &format!("{name} halts: {halt:?}"));

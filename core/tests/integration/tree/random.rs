@@ -6,7 +6,6 @@ use quickcheck::QuickCheck;
 use quorate_core::config::Limits;
 use quorate_core::error::ErrorCode;
 use quorate_core::ids::Zxid;
-use quorate_core::internal::tree_within;
 use quorate_core::tree::{Applied, DataTree};
 use quorate_core::wire::records::{Acl, Id, op, perm};
 use quorate_core::wire::txn::{CreateMode, Txn, decode_record};
@@ -116,7 +115,7 @@ impl TreeAndModel {
     pub(crate) fn at_budget() -> Self {
         let mut limits = Limits::default();
         limits.memory.tree_bytes = 1;
-        Self { tree: tree_within(DataTree::new(7, true), &limits), ..Self::new() }
+        Self { tree: DataTree::new(7, true).within(&limits), ..Self::new() }
     }
 
     /// Returns the pair after the history that `choices` selects. Half of the trees are at their budget.

@@ -6,9 +6,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate_core::config::{Ensemble, Member, MemberKind};
+use quorate_core::disk::FileStatus;
 use quorate_core::event::Role;
 use quorate_core::ids::{Millis, Sid, Zxid};
-use quorate_core::internal::FileStatus;
 use quorate_core::quorum::{Tally, Verifier};
 use quorate_support::time_text::now_ms;
 

@@ -1,8 +1,8 @@
 //! The status that one server reports, with the admin command `condition` or the four-letter word `srvr`.
 
+use quorate_core::disk::FileStatus;
 use quorate_core::event::Role;
 use quorate_core::ids::{Epoch, Millis, Sid, Zxid};
-use quorate_core::internal::FileStatus;
 use quorate_core::join::JoinStatus;
 use quorate_support::server_history::History;
 use serde::{Deserialize, Serialize};

@@ -1,6 +1,6 @@
 //! What a restore is to bring back.
 
-use quorate_core::internal::is_restored;
+use quorate_core::join::is_restored;
 use quorate_core::mutant::Mutants;
 use quorate_core::tree::{DataTree, NodeRef};
 use quorate_support::text::name;

@@ -10,9 +10,6 @@ use tracing::{info, warn};
 
 use crate::ServerConfig;
 
-/// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
-const LOG_TARGET: &str = "quorate_server::data_dir::kept";
-
 /// How long a purgeable set of files is kept, in ms (seven days).
 const RETENTION_MS: Millis = 7 * 24 * 3600 * 1000;
 
@@ -24,7 +21,7 @@ pub fn purge(config: &ServerConfig, wall_ms: Millis) {
     let dirs = [&config.data_dir, &config.data_log_dir].map(|dir| dir.join(KEPT_DIR));
     let work = move || dirs.iter().for_each(|dir| remove_expired(dir, wall_ms));
     if let Err(e) = thread::Builder::new().name("purge-kept".to_owned()).spawn(work) {
-        warn!(target: LOG_TARGET, "cannot purge {KEPT_DIR}: {e}");
+        warn!("cannot purge {KEPT_DIR}: {e}");
     }
 }
 
@@ -34,9 +31,9 @@ fn remove_expired(dir: &Path, wall_ms: Millis) {
         if made.is_some_and(|made| wall_ms.saturating_sub(made) > RETENTION_MS) {
             match fs::remove_dir_all(entry.path()) {
                 Ok(()) => {
-                    info!(target: LOG_TARGET, "removed {}, which was kept for seven days", entry.path().display())
+                    info!("removed {}, which was kept for seven days", entry.path().display())
                 }
-                Err(e) => warn!(target: LOG_TARGET, "cannot remove {}: {e}", entry.path().display()),
+                Err(e) => warn!("cannot remove {}: {e}", entry.path().display()),
             }
         }
     }

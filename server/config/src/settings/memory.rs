@@ -1,8 +1,7 @@
 //! Derives the memory budget and the sizes of buffers from the memory that the process can use (docs/memory.md).
 
 use quorate_core::config::MemoryBudget;
-use quorate_core::internal::set_memory;
-use quorate_support::internal::memory_limit as limit;
+use quorate_support::memory_limit as limit;
 use quorate_support::text::size;
 
 use crate::ServerConfig;
@@ -84,7 +83,7 @@ impl MemorySettings {
         let budget = self.budget_within(limit);
         config.peer.limits.memory.tree_bytes = budget;
         let Some(limit) = limit else { return };
-        set_memory(&mut config.peer.limits, &MemoryBudget { tree_bytes: budget, process_bytes: limit });
+        config.peer.limits.set_memory(&MemoryBudget { tree_bytes: budget, process_bytes: limit });
         if budget > safe_budget(limit) {
             config.warnings.push(format!(
                 "quorate.memory.budget: {} is more than the {} that are safe within the memory limit of {}, so the \
@@ -94,7 +93,7 @@ impl MemorySettings {
                 size(limit)
             ));
         }
-        config.warnings.extend(internal::recording_warning(config));
+        config.warnings.extend(recording_warning(config));
     }
 }
 
@@ -138,30 +137,24 @@ pub fn describe(config: &ServerConfig) -> String {
     format!("{budget}; the server can use {} ({source})", size(memory.process_bytes))
 }
 
-/// What Quorate's own packages need, and what is not offered to users.
-pub mod internal {
-    use super::{MemoryBudget, MemorySettings, ServerConfig, limit, safe_budget, size};
+/// Returns a function that reads the memory limit again and derives the budget, unless the limit is configured.
+/// It returns `None` if the system does not answer.
+pub fn rereader(config: &ServerConfig) -> Option<impl Fn() -> Option<MemoryBudget> + use<>> {
+    let settings = config.memory;
+    settings.limit.is_none().then_some(move || {
+        let process_bytes = limit::detect_again()?.bytes;
+        Some(MemoryBudget { tree_bytes: settings.budget_within(Some(process_bytes)), process_bytes })
+    })
+}
 
-    /// Returns a function that reads the memory limit again and derives the budget, unless the limit is configured.
-    /// It returns `None` if the system does not answer.
-    pub fn rereader(config: &ServerConfig) -> Option<impl Fn() -> Option<MemoryBudget> + use<>> {
-        let given = |key: &str| config.properties.get(&format!("zookeeper.quorate.memory.{key}"));
-        let mut settings = MemorySettings::default();
-        given("budget").map_or(Ok(()), |text| settings.set_budget(text.trim())).ok()?;
-        given("limit").is_none().then_some(move || {
-            let process_bytes = limit::detect_again()?.bytes;
-            Some(MemoryBudget { tree_bytes: settings.budget_within(Some(process_bytes)), process_bytes })
-        })
-    }
-
-    /// Returns a warning if a recording could copy a tree that does not fit in memory twice.
-    #[must_use]
-    pub fn recording_warning(config: &ServerConfig) -> Option<String> {
-        let memory = &config.peer.limits.memory;
-        // Only a tree that is smaller than a part of the recording is copied.
-        let copied = memory.tree_bytes.min((config.record_mib << 20) / 4);
-        let most = safe_budget(memory.process_bytes) / 2;
-        (config.record.is_some() && memory.process_bytes > 0 && copied > most).then(|| {
+/// Returns a warning if a recording could copy a tree that does not fit in memory twice.
+#[must_use]
+pub fn recording_warning(config: &ServerConfig) -> Option<String> {
+    let memory = &config.peer.limits.memory;
+    // Only a tree that is smaller than a part of the recording is copied.
+    let copied = memory.tree_bytes.min((config.record_mib << 20) / 4);
+    let most = safe_budget(memory.process_bytes) / 2;
+    (config.record.is_some() && memory.process_bytes > 0 && copied > most).then(|| {
         format!(
             "the recording copies a tree of up to {}, so the server may run out of memory; set quorate.memory.budget \
              to at most {}, or lower the size of the recording",
@@ -169,5 +162,4 @@ pub mod internal {
             size(most)
         )
     })
-    }
 }

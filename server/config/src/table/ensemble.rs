@@ -1,5 +1,6 @@
 //! Keys for ensemble membership, listen addresses and timeouts between servers.
 
+use quorate_core::Sid;
 use quorate_core::config::{MAX_SIZE, MemberKind, MemberList};
 
 use super::{MAX, int};
@@ -68,13 +69,14 @@ pub(super) static KEYS: &[Key] = &[
     Key::new("reconfigEnabled", File, "", "false", Rule::Flag(|s, v| s.peer.features.reconfig = v),
         "Enables dynamic reconfiguration: adding and removing members while the ensemble runs \
          (docs/membership.md).").strict(),
-    Key::new(join::LIST, Zookeeper, "list or pattern", "none", Rule::Text(|_, v| v.parse::<MemberList>().map(|_| None)),
+    Key::new(join::LIST, Zookeeper, "list or pattern", "none",
+        Rule::Text(|s, v| v.parse::<MemberList>().map(|list| s.join.list = Some(list)).map(|()| None)),
         "The servers that may be members, with which this one [manages its own membership](membership.md): \
          `a,b,c`, or a pattern such as `zk-{ordinal}.zk-members`. Position N is server N."),
-    Key::new(join::SIZE, Zookeeper, "", "the length of the list", Rule::Text(|_, v| crate::options::size(v).map(|_| None)),
+    Key::new(join::SIZE, Zookeeper, "", "the length of the list", Rule::Text(|s, v| s.join.set_size(v).map(|()| None)),
         "The number of voters with which the ensemble is founded. `kubernetes` or `kubernetes:NAME` makes the \
          replicas of a StatefulSet the desired size at all times."),
-    Key::new(join::ID, Zookeeper, "", "by host name or address", int(1, MAX_SIZE as i64, |_, _| {}),
+    Key::new(join::ID, Zookeeper, "", "by host name or address", int(1, MAX_SIZE as i64, |s, v| s.join.id = Some(Sid(v))),
         "This server's position in quorate.join.").strict(),
     Key::new("dynamicConfigFile", File, "path", "none", Rule::Text(|s, v| { s.dynamic_file = path(v)?; Ok(None) }),
         "The dynamic configuration file, which holds the server, group and weight lines."),

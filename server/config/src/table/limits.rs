@@ -63,7 +63,7 @@ pub(super) static KEYS: &[Key] = &[
         .java("ZooKeeper does not have this key."),
     Key::new("extendedTypesEnabled", Zookeeper, "", "false", Rule::Flag(|s, v| s.peer.features.extended_types = v),
         "Enables TTL znodes. Server ids must then be at most 254."),
-    Key::new(crate::options::KEEPER_ENABLED, Zookeeper, "", "true", Rule::Flag(|_, _| ()),
+    Key::new("quorate.keeper.enabled", Zookeeper, "", "true", Rule::Flag(|s, v| s.peer.features.keeper_dialect = v),
         "Offers clients of this server [Keeper's dialect](clickhouse.md). If false, ClickHouse uses the server as it \
          uses ZooKeeper.").strict(),
     Key::new("quorate.keeper.writes", File, "", "false", Rule::Flag(|s, v| s.peer.features.keeper_writes = v),
@@ -72,14 +72,15 @@ pub(super) static KEYS: &[Key] = &[
     Key::new("quorate.failoverHold", File, "ms", "2000", int(0, MAX, |s, v| s.peer.timing.failover_hold_ms = v),
         "How long client connections [wait for a new leader](failover.md) without any progress. 0 turns seamless \
          failover off, and with it the draining of connections before the server stops, and quorate.leaderTimeout."),
-    Key::new(crate::options::LEADER_TIMEOUT, Zookeeper, "ms", "500", int(0, MAX, |_, _| ()),
+    Key::new(crate::fast_detection::KEY, Zookeeper, "ms", "500", int(0, MAX, |s, v| s.peer.timing.leader_timeout_ms = v),
         "The time after which a [silent leader](failover.md) is replaced, if a quorum agrees. It grows with the round \
          trip, after needless elections and while a disk is slow. With 0, only syncLimit ends a leadership. That is \
          the default with [a few other settings](failover.md#when-fast-detection-is-off).").strict(),
-    Key::new(crate::options::TRANSFER_ON_SLOW_DISK, Zookeeper, "", "true", Rule::Flag(|_, _| ()),
+    Key::new("quorate.transferOnSlowDisk", Zookeeper, "", "true",
+        Rule::Flag(|s, v| s.peer.features.transfers_on_slow_disk = v),
         "Lets a leader transfer leadership before its [slow disk](slow-disks.md) stops all writes. If \
          false, writes wait for that disk once too much is in memory.").strict(),
-    Key::new(crate::options::SCRUB_INTERVAL, Zookeeper, "ms", "3600000", int(0, MAX, |_, _| ()),
+    Key::new("quorate.scrubInterval", Zookeeper, "ms", "3600000", int(0, MAX, |s, v| s.peer.storage.scrub_interval_ms = v),
         "The time between two passes that [read the data files](integrity.md) to find corruption. With 0, only the \
          admin command scrub starts one. Missing files are noticed within seconds in either case.").strict(),
     Key::new("emulate353TTLNodes", Zookeeper, "", "false", Rule::Flag(|s, v| s.peer.features.emulate_353 = v),

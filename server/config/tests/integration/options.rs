@@ -1,7 +1,7 @@
 //! Tests of the state machine's settings that a configuration file results in.
 
 use quorate_config::Environment;
-use quorate_core::config::{BudgetError, PeerConfig, PeerOptions};
+use quorate_core::config::{BudgetError, PeerConfig};
 use quorate_core::ids::Sid;
 
 use crate::config::{THREE, good, read};
@@ -10,10 +10,7 @@ use crate::config::{THREE, good, read};
 #[test]
 fn defaults_are_those_of_the_library() {
     let c = good("dataDir=DATA\nclientPort=2181\n");
-    let (mut config, mut options) = (PeerConfig::default(), PeerOptions::default());
-    // Programs match on the library's error, and older clients crash on it.
-    options.budget_error = BudgetError::BadArguments;
-    assert_eq!(c.peer_options(), options);
+    let mut config = PeerConfig::default();
     // Each server has its own id and seed, and the budgets follow the memory of the machine.
     (config.sid, config.seed) = (c.peer.sid, c.peer.seed);
     config.limits.window_bytes = c.peer.limits.window_bytes;
@@ -24,20 +21,25 @@ fn defaults_are_those_of_the_library() {
 
 #[test]
 fn an_accepted_option_takes_effect() {
-    let mut config = good("dataDir=DATA\nclientPort=1\nquorate.leaderTimeout=0x3e8\nquorate.keeper.enabled=FALSE");
-    let options = config.peer_options();
-    assert_eq!((options.leader_timeout_ms, options.keeper_dialect), (1000, false));
-    assert!(options.transfers_on_slow_disk);
-    assert!(
-        !good("dataDir=DATA\nclientPort=1\nquorate.transferOnSlowDisk=false").peer_options().transfers_on_slow_disk
-    );
-    // A program can set these keys only through the properties.
-    config.properties.insert("zookeeper.quorate.leaderTimeout".into(), "70".into());
-    assert_eq!(config.peer_options().leader_timeout_ms, 70);
+    let lines = "quorate.leaderTimeout=0x3e8
+quorate.keeper.enabled=FALSE
+quorate.transferOnSlowDisk=false
+\
+                 quorate.scrubInterval=9
+quorate.memory.budgetError=-125";
+    let PeerConfig { timing, storage, features, .. } = good(&format!(
+        "dataDir=DATA
+clientPort=1
+{lines}"
+    ))
+    .peer;
+    assert_eq!((timing.leader_timeout_ms, storage.scrub_interval_ms), (1000, 9));
+    assert_eq!((features.keeper_dialect, features.transfers_on_slow_disk), (false, false));
+    assert_eq!(features.budget_error, BudgetError::QuotaExceeded);
 
     let join = "dataDir=DATA\nquorate.join=127.0.0.1:2881:3881,127.0.0.1:2882:3882\nquorate.join.id=0x2";
     let config = good(&format!("{join}\nquorate.join.size=kubernetes:zk"));
-    assert_eq!((config.peer.sid, config.joins(), config.stateful_set().as_deref()), (Sid(2), true, Some("zk")));
+    assert_eq!((config.peer.sid, config.joins(), config.stateful_set.as_deref()), (Sid(2), true, Some("zk")));
 }
 
 #[test]
@@ -45,7 +47,7 @@ fn fast_detection_is_off_by_default_where_an_election_closes_connections() {
     let load = |lines: &str, id| {
         let config = read(&format!("{THREE}{lines}"), Some(id), &Environment::default()).unwrap();
         let warning = config.warnings.iter().find(|text| text.starts_with("fast detection is off")).cloned();
-        (config.peer_options().leader_timeout_ms, warning)
+        (config.peer.timing.leader_timeout_ms, warning)
     };
     let (voter, observer) = ("1", "3");
     for (line, id) in [("leaderServes=no", voter), ("syncEnabled=false", observer), ("snapshotSizeFactor=-1", voter)] {

@@ -13,7 +13,7 @@ use quorate_core::tree::DataTree;
 use quorate_core::tree::memory::{ZNODE_BYTES, acl_bytes};
 use quorate_core::wire::records::{Acl, StatPersisted};
 use quorate_core::wire::snapshot::{FileDecoder, SnapSink};
-use quorate_daemon::memory::internal::Reservation;
+use quorate_daemon::memory::Reservation;
 use quorate_net::disk::open_snapshot;
 use quorate_support::text;
 

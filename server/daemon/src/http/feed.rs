@@ -33,7 +33,7 @@ use super::lock;
 use super::query::QueryClient;
 use super::request::{Content, Request, Response};
 use crate::host::AdminAction;
-use crate::memory::internal::{Account, Budget, Reservation};
+use crate::memory::{Account, Budget, Reservation};
 use crate::status::peer::PeerStatusProvider;
 
 /// How long a stream that has caught up waits before it looks for new transactions.

@@ -7,7 +7,6 @@ use quorate_config::{ListenAddress, ServerConfig};
 use quorate_core::config::{Member, MemberKind};
 use quorate_core::event::Role;
 use quorate_core::ids::{SessionId, Zxid};
-use quorate_core::internal::file_status;
 use quorate_core::peer::Peer;
 use quorate_support::version;
 
@@ -92,7 +91,7 @@ fn serving_role(c: &mut Context<'_>) -> Result<Role, QueryError> {
 
 /// Starts a pass over the data files. The pass has ended when `quorate_scrubs_total` exceeds the number in the response.
 pub(super) fn scrub(c: &mut Context<'_>) -> CommandResult {
-    let passes = c.query_client.ask_and_do(AdminAction::Scrub, |s| file_status(s.peer).passes)?;
+    let passes = c.query_client.ask_and_do(AdminAction::Scrub, |s| s.peer.file_status().passes)?;
     Ok(fields([("scrubs", i64::try_from(passes).unwrap_or(i64::MAX).into())]))
 }
 

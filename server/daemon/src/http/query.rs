@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use quorate_net::Remote;
 
 use crate::host::{AdminAction, Query};
-use crate::memory::internal::Account;
+use crate::memory::Account;
 use crate::status::StatusProvider as _;
 use crate::status::listing::{PAUSE_FACTOR, RunningQuery, Vitals};
 use crate::status::peer::PeerStatusProvider;
@@ -48,7 +48,7 @@ impl QueryClient {
         Self { queries, remote, running, next_query_at: Instant::now() }
     }
 
-    pub(crate) const fn memory(&self) -> &Arc<Account> {
+    pub const fn memory(&self) -> &Arc<Account> {
         &self.running.memory
     }
 

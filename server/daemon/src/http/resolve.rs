@@ -6,7 +6,6 @@ use quorate_config::admin_address::admin_address;
 use quorate_core::config::SizeSource;
 use quorate_core::event::{Resolution, Role};
 use quorate_core::ids::{Position, Sid, Zxid};
-use quorate_core::internal::rivals;
 use quorate_support::history_report::HistoryReport;
 
 use super::commands::Context;
@@ -18,7 +17,7 @@ use crate::status::peer::PeerStatusProvider;
 
 fn report(source: &PeerStatusProvider<'_>) -> HistoryReport {
     let (peer, ensemble) = (source.peer, source.peer.config().ensemble.as_deref());
-    let others = ensemble.iter().flat_map(|e| &e.members).chain(rivals(peer)).filter(|m| m.sid != peer.config().sid);
+    let others = ensemble.iter().flat_map(|e| &e.members).chain(peer.rivals()).filter(|m| m.sid != peer.config().sid);
     HistoryReport {
         server: peer.config().sid,
         role: peer.role().name().to_owned(),
@@ -32,7 +31,7 @@ fn report(source: &PeerStatusProvider<'_>) -> HistoryReport {
         ensemble_id: peer.ensemble_id(),
         evidence: Some(peer.history_evidence()),
         join: peer.join_status(),
-        initial_size: source.config.peer_options().join.and_then(|join| match join.size {
+        initial_size: source.config.peer.join.clone().and_then(|join| match join.size {
             SizeSource::Replicated { initial } => Some(initial),
             SizeSource::External => None,
         }),

@@ -14,7 +14,7 @@ use super::query::QueryClient;
 use super::request::{CommandResponse, Content, Request, Response, TEXT};
 use super::snapshot::{PendingSnapshot, Progress, SnapshotFile, SnapshotRateLimit};
 use super::{BoundPorts, CONNECTIONS_MAX, listings, lock};
-use crate::memory::internal::Account;
+use crate::memory::Account;
 
 /// The path below which the console's pages are.
 const CONSOLE: &str = "/console";

@@ -34,7 +34,7 @@ use super::request::{CommandResponse, Content, Request, Response, TEXT};
 use super::route::{Router, Site};
 use super::transport::Transport;
 use super::{ConnectionHandler, lock};
-use crate::memory::internal::Reservation;
+use crate::memory::Reservation;
 
 /// The maximum size of a request line and its headers, in bytes. It allows for the large cookies that proxies pass on.
 const HEAD_MAX: usize = 32 << 10;

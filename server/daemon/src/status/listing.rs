@@ -9,7 +9,7 @@ use quorate_core::event::Role;
 use quorate_core::join::JoinStatus;
 use quorate_core::peer::Peer;
 
-use crate::memory::internal::Account;
+use crate::memory::Account;
 use crate::status::open_listings::{Key, ListingReader, OpenListings};
 use crate::status::peer::PeerStatusProvider;
 use crate::status::rows::{Listing, Rows, Subject};

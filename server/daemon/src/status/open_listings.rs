@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use quorate_core::wire::records::Id;
 use quorate_support::text::size;
 
-use crate::memory::internal::{Account, Reservation};
+use crate::memory::{Account, Reservation};
 use crate::status::listing::PAUSE_FACTOR;
 use crate::status::rows::{Listing, Position};
 

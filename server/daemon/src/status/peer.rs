@@ -19,7 +19,7 @@ use quorate_core::tree::DataTree;
 use quorate_core::tree::quota::QuotaValues;
 use quorate_support::{logging, process};
 
-use crate::memory::internal::Account;
+use crate::memory::Account;
 use crate::metrics::{
     Advanced, Basic, Counter, Extra, Labelled, LabelledSummary, MetricValue, Metrics, Recent, Windows,
     failover_metrics, integrity_metrics, operation_counters, overload_metrics, stall_metrics,

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use quorate_core::config::PeerConfig;
+use quorate_core::disk::StoredState;
 use quorate_core::disk::{DiskEvent, Recovered};
 use quorate_core::event::{Dir, DiskOp, DiskReply, Health};
-use quorate_core::internal::StoredState;
 use quorate_net::disk::Files;
 use quorate_support::text;
 

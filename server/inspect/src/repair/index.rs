@@ -8,8 +8,8 @@ use std::ops::ControlFlow;
 use std::os::unix::fs::FileExt as _;
 
 use quorate_core::disk::inspect::{Finding, LogCheck, SEARCH_PAYLOAD_MAX};
+use quorate_core::disk::{StoredMark, stored_ensemble};
 use quorate_core::ids::{Epoch, Zxid};
-use quorate_core::internal::{StoredMark, stored_ensemble};
 use quorate_core::lineage::EnsembleId;
 use quorate_core::wire::snapshot::{NullSink, Trailer};
 use quorate_core::wire::txnlog::{self, FRAME_LEN, HEADER_LEN};

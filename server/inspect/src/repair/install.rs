@@ -17,10 +17,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use quorate_core::disk::KEPT_DIR;
+use quorate_core::disk::StoredMark;
 use quorate_core::disk::inspect::{log_zxid, renamed_log};
 use quorate_core::event::{Dir, DiskOp, FileName};
 use quorate_core::ids::Zxid;
-use quorate_core::internal::StoredMark;
 use quorate_core::wire::snapshot::FileEncoder;
 use quorate_core::wire::txnlog::{self, HEADER_LEN};
 use quorate_net::DataDirs;

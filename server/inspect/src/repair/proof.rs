@@ -1,8 +1,9 @@
 //! Replays an assembled history into a tree, and compares the tree with every digest in it.
 
 use quorate_core::config::TtlForms;
+use quorate_core::disk::stored_lineage;
 use quorate_core::ids::Zxid;
-use quorate_core::internal::{Replay, stored_lineage};
+use quorate_core::tree::Replay;
 use quorate_core::tree::{DataTree, DigestCheck};
 
 use super::assemble::{History, RecordReader, payload};

@@ -8,7 +8,7 @@ use quorate_config::data_dir::{VERSION_DIR, unfinished_restore};
 use quorate_config::{Environment, load};
 use quorate_core::config::PeerConfig;
 use quorate_core::disk::inspect::{log_zxid, snapshot_zxid};
-use quorate_core::internal::{MEMBERS_FILE, StoredMark};
+use quorate_core::disk::{MEMBERS_FILE, StoredMark};
 use quorate_net::DataDirs;
 use quorate_support::input::{self, Limit};
 use quorate_support::text;

@@ -10,7 +10,7 @@ use quorate_core::config::Ensemble;
 use quorate_core::disk::{KEPT_DIR, resolution_file};
 use quorate_core::event::Resolution;
 use quorate_core::ids::{Position, Sid};
-use quorate_core::internal::stored_elsewhere;
+use quorate_core::join::stored_elsewhere;
 use quorate_support::output::print_line;
 use serde::Serialize;
 
@@ -39,7 +39,7 @@ fn check_choice(config: &ServerConfig, file: &Path, keep: Sid) -> Outcome {
         }
         Some(_) => {}
     }
-    let (join, members) = (config.peer_options().join, stored::members(config).map_err(|e| e.to_string())?);
+    let (join, members) = (config.peer.join.clone(), stored::members(config).map_err(|e| e.to_string())?);
     let can_lead =
         |(join, members): (_, Ensemble)| members.is_voter(keep) && stored_elsewhere(&join, &members).is_none();
     if is_own && !join.zip(members).is_none_or(can_lead) {

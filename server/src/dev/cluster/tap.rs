@@ -124,7 +124,7 @@ impl TappedMachine {
 /// Returns the new address of the plaintext client port. The proxy does not front a secure port.
 fn new_client_address(action: &Action) -> Option<&str> {
     match action {
-        Action::Event(Event::PortMoves { port: Port::Client, address }) => {
+        Action::Rebind { port: Port::Client, address } => {
             Some(&**address).filter(|address| !address.is_empty() && !address.starts_with(';'))
         }
         _ => None,

@@ -113,9 +113,7 @@ impl Machine for Scripted {
         let fact = match input {
             Input::Tick => Fact::Tick,
             Input::Link { link, event: LinkEvent::Opened { port, remote } } => Fact::Opened(link, port, remote),
-            Input::Link { link, event: LinkEvent::Bytes(bytes) | LinkEvent::Messages { bytes, .. } } => {
-                Fact::Bytes(link, bytes.to_vec())
-            }
+            Input::Link { link, event: LinkEvent::Bytes(bytes) } => Fact::Bytes(link, bytes.to_vec()),
             Input::Link { event: LinkEvent::Proved { .. }, .. } => return,
             Input::Link { link, event: LinkEvent::Closed } => Fact::Closed(link),
             Input::Link { link, event: LinkEvent::Drained(n) } => Fact::Drained(link, n),

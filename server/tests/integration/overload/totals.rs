@@ -21,7 +21,7 @@ pub(super) fn server() -> Server {
 }
 
 fn names_key(why: Option<&CloseReason>, wanted: &str) -> bool {
-    matches!(why, Some(CloseReason::Limit { key, .. }) if *key == wanted)
+    why.is_some_and(|why| why.to_string().contains(&format!("the limit {wanted}=")))
 }
 
 #[test]

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use quorate_core::config::TtlForms;
+use quorate_core::disk::{StoredMark, StoredState};
 use quorate_core::ids::{SessionId, Zxid};
-use quorate_core::internal::{StoredMark, StoredState};
 use quorate_core::tree::{Applied, DataTree};
 use quorate_core::wire::records::op;
 use quorate_core::wire::snapshot::FileEncoder;

@@ -104,7 +104,7 @@ impl<'p> Lane<'p> {
                     LinkEvent::Bytes(bytes) if !self.links.contains(link) => {
                         self.note(Kind::Note, &format!("receives {} bytes on link {:#x}", bytes.len(), link.0));
                     }
-                    LinkEvent::Bytes(bytes) | LinkEvent::Messages { bytes, .. } => {
+                    LinkEvent::Bytes(bytes) => {
                         self.wire.sent(link.0, dir, bytes, SendOutcome::whole(bytes));
                         self.wire.delivered(link.0, dir, bytes.len());
                     }

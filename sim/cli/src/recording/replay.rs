@@ -130,13 +130,7 @@ impl Replayed {
             flaw: None,
             notes: Vec::new(),
         };
-        if header.version != version::QUORATE {
-            out.notes.push(format!(
-                "recorded by version {}, but this is version {}, so the actions may differ",
-                header.version,
-                version::QUORATE
-            ));
-        } else if !out.same_build {
+        if is_of_this_version(recording) && !out.same_build {
             out.notes.push(format!(
                 "recorded by build {}, but this is build {build:016x}, so the actions may differ",
                 out.build
@@ -158,9 +152,7 @@ impl Replayed {
              replayed. To replay them, use quorate {}, build {}",
             self.steps, self.version, self.build
         ));
-        // Releases act differently on purpose, so only a mismatch within one is evidence of a bug.
-        let is_this_release = self.version == version::QUORATE && self.format == FORMAT;
-        self.record_failure(if is_this_release { "diverged" } else { "read" }, now, text);
+        self.record_failure("diverged", now, text);
     }
 
     fn record_failure(&mut self, verdict: &'static str, now: Now, text: String) -> End {
@@ -202,9 +194,8 @@ impl<'a> Replayer<'a> {
     fn open(recording: &Recording<'_>, out: &mut Replayed, picture: Option<&'a mut Picture>) -> Result<Self, String> {
         let header = &recording.header;
         let server: Option<Stepped> = match (header.begins, recording.image.filter(|_| out.same_build)) {
-            (StartPoint::Start, _) => {
-                Some((Peer::with_options(header.config.clone(), recording.options.clone(), header.now), Outbox::new()))
-            }
+            _ if !is_of_this_version(recording) => None,
+            (StartPoint::Start, _) => Some((Peer::new(header.config.clone(), header.now), Outbox::new())),
             (_, Some(image)) => Some(
                 postcard::from_bytes(image)
                     .map_err(|e| format!("cannot decode the server state at the start of the recording: {e}"))?,
@@ -213,7 +204,15 @@ impl<'a> Replayer<'a> {
         };
         if server.is_none() {
             out.verdict = "read";
-            out.notes.push(why_only_read(recording).into());
+            out.notes.push(if is_of_this_version(recording) {
+                why_only_read(recording).into()
+            } else {
+                format!(
+                    "not replayed: another version made this recording; replay it with quorate {}, build {}, or use \
+                     --trace to read it",
+                    out.version, out.build
+                )
+            });
         }
         let mut lane = Lane::new(picture);
         let shown = server.as_ref().filter(|_| lane.is_seen()).map(|(peer, outbox)| {
@@ -234,7 +233,7 @@ impl<'a> Replayer<'a> {
             out.took_ms = step.now.mono_ms - self.began.mono_ms;
             line(&format!("{:>8} ms  {}", out.took_ms, call_text(&step.call)));
             self.lane.call(out.took_ms, &step.call);
-            match self.compare(recording.format, step, line) {
+            match self.compare(step, line) {
                 None => {}
                 Some(("diverged", now, text)) if !out.same_build => {
                     line(
@@ -253,12 +252,7 @@ impl<'a> Replayer<'a> {
     }
 
     /// Replays one step. If it diverges or panics, returns the verdict, the time and a description.
-    fn compare(
-        &mut self,
-        format: u8,
-        step: Step<'_>,
-        line: &mut dyn FnMut(&str),
-    ) -> Option<(&'static str, Now, String)> {
+    fn compare(&mut self, step: Step<'_>, line: &mut dyn FnMut(&str)) -> Option<(&'static str, Now, String)> {
         let (peer, outbox) = self.server.as_mut()?;
         let (now, expected, text) = (step.now, step.answer, call_text(&step.call));
         if let Some((shown, shown_outbox)) = &mut self.shown {
@@ -276,12 +270,17 @@ impl<'a> Replayer<'a> {
             line(&format!("             {}", action_text(action, outbox)));
         }
         let before = self.digest.short();
-        self.digest.actions_in_format(format, outbox);
+        self.digest.actions(outbox);
         outbox.clear();
         // A step without actions equals one whose actions the digest does not cover.
         let other = expected.is_some_and(|e| e.unwrap_or(before) != self.digest.short());
         other.then(|| ("diverged", now, format!("the actions differ from the recording after input: {text}")))
     }
+}
+
+/// Versions act differently on purpose, so only a mismatch within one is evidence of a bug.
+fn is_of_this_version(recording: &Recording<'_>) -> bool {
+    recording.header.version == version::QUORATE && recording.format == FORMAT
 }
 
 fn why_only_read(recording: &Recording<'_>) -> &'static str {
@@ -312,7 +311,7 @@ fn call_text(call: &Call<'_>) -> String {
         Call::Flush => "flush".into(),
         Call::Input(Input::Tick) => "tick".into(),
         Call::Input(Input::Link { link, event }) => match event {
-            LinkEvent::Bytes(bytes) | LinkEvent::Messages { bytes, .. } => {
+            LinkEvent::Bytes(bytes) => {
                 format!("link {:#x}: {} bytes arrive", link.0, bytes.len())
             }
             LinkEvent::Drained(n) => format!("link {:#x}: {n} bytes written", link.0),

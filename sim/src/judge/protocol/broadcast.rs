@@ -141,7 +141,7 @@ impl Context<'_> {
 
     /// Returns the value of `quorate.leaderTimeout` in ms, or 0 if that is off.
     const fn leader_timeout_ms(&self) -> Millis {
-        self.peer.options().leader_timeout_ms
+        self.peer.config().timing.leader_timeout_ms
     }
 
     /// Returns whether no disk operation is pending. This is exact only at the end of a turn.

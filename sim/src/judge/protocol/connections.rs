@@ -136,7 +136,7 @@ impl Ctx<'_> {
 
     /// Returns whether the server may have had fast detection, under which it answers the pings of held connections.
     const fn may_answer_held_pings(&self) -> bool {
-        self.peer.options().leader_timeout_ms > 0
+        self.peer.config().timing.leader_timeout_ms > 0
     }
 
     /// Returns whether the leader may have handled another handshake of the session after this connection's.
@@ -226,12 +226,12 @@ impl Server {
     }
 
     fn on_link(&mut self, link: LinkId, port: Option<Port>, event: &LinkEvent<'_>, ctx: &mut Ctx<'_>) {
-        self.has_run_timers |= matches!(event, LinkEvent::Bytes(_) | LinkEvent::Messages { .. });
+        self.has_run_timers |= matches!(event, LinkEvent::Bytes(_));
         match (port, event) {
             (Some(Port::Client), LinkEvent::Opened { remote, .. }) => {
                 self.conns.push(Conn::new(link, remote.ip(), ctx))
             }
-            (Some(Port::Client), LinkEvent::Bytes(bytes) | LinkEvent::Messages { bytes, .. }) => {
+            (Some(Port::Client), LinkEvent::Bytes(bytes)) => {
                 self.on_client_bytes(link, bytes, ctx);
             }
             (Some(Port::Client), LinkEvent::Drained(bytes)) => {
@@ -277,6 +277,7 @@ impl Server {
             Action::Pause(link) | Action::Resume(link) => {
                 self.conn(*link).into_iter().for_each(|conn| conn.pause(matches!(action, Action::Pause(_)), ctx));
             }
+            Action::Login(step) => self.on_login_step(step, ctx),
             Action::Event(event) => self.on_event(event, ctx),
             _ => {}
         }
@@ -292,7 +293,6 @@ impl Server {
                 let conn = ctx.ensemble.moves.get(zxid).and_then(|session| self.conn_of(*session));
                 conn.into_iter().for_each(|conn| conn.apply_move(*zxid));
             }
-            Event::Login(step) => self.on_login_step(step, ctx),
             Event::FsyncTook(ms) => self.in_flight.note_fsync(*ms),
             _ => {}
         }

@@ -112,6 +112,7 @@ impl Monitor {
             }
             (Step::Action(Action::Close { link, .. }, _), Some(term)) => term.closed(*link),
             (Step::Action(Action::Unlisten(Port::Quorum), _), term) => *term = None,
+            (Step::Action(Action::Rebind { port: Port::Client, .. }, _), _) => server.has_moved_client_port = true,
             (Step::Action(Action::Event(event), _), _) => {
                 server.on_event(node, peer, event, &mut self.history, rulebook)
             }
@@ -191,7 +192,6 @@ impl Server {
                 self.inherited = text.as_deref().map(version_of);
                 self.is_from_leader = !self.is_recovering && self.inherited == Some(self.offered);
             }
-            (Event::PortMoves { port: Port::Client, .. }, _) => self.has_moved_client_port = true,
             (Event::RoleChanged { role: Role::Recovering, .. }, _) => self.is_recovering = true,
             (Event::Recovered { applied, last_logged, .. }, _) => {
                 (self.applied, self.durable, self.is_recovering) = (*applied, *last_logged, false);

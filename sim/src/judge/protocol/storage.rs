@@ -129,6 +129,7 @@ fn file_of(op: &DiskOp) -> Option<&FileName> {
         | DiskOp::Rename(file, _)
         | DiskOp::Unlink(file)
         | DiskOp::ReadRange(file, ..)
+        | DiskOp::Evict(file)
         | DiskOp::Preserve { file, .. } => Some(file),
         DiskOp::FsyncDir(_) | DiskOp::List(_) => None,
     }
@@ -136,7 +137,7 @@ fn file_of(op: &DiskOp) -> Option<&FileName> {
 
 fn changes_epoch_file(op: &DiskOp) -> bool {
     let is_epoch = |file: &FileName| ["acceptedEpoch", "currentEpoch"].iter().any(|name| file.name.starts_with(name));
-    !matches!(op, DiskOp::ReadRange(..)) && file_of(op).is_some_and(is_epoch)
+    !matches!(op, DiskOp::ReadRange(..) | DiskOp::Evict(_)) && file_of(op).is_some_and(is_epoch)
 }
 
 /// An operation whose result the server has not received yet.

@@ -254,7 +254,7 @@ fn hash_input(now: Now, input: &Input<'_>, outcome: u64) -> u64 {
                     mark.write_usize(3 + number(*port));
                     mark.write_u64(digest_of(remote));
                 }
-                LinkEvent::Bytes(bytes) | LinkEvent::Messages { bytes, .. } => {
+                LinkEvent::Bytes(bytes) => {
                     mark.write_u8(0);
                     mark.write(bytes);
                 }

@@ -507,7 +507,7 @@ impl State {
             Action::Listen(port) => self.machine(n).listening[number(*port)] = true,
             Action::Unlisten(port) => self.machine(n).listening[number(*port)] = false,
             // Simulated servers never move: their addresses identify them.
-            Action::Event(Event::PortMoves { .. }) => {}
+            Action::Rebind { .. } => {}
             Action::Connect { link, address, .. } => self.dial(n, *link, address),
             Action::Send { link, .. } => self.send(n, *link, bytes),
             Action::Close { link, .. } | Action::FourLetter { link, .. } => self.close(n, *link),
@@ -528,7 +528,7 @@ impl State {
                     self.immediate.push_back(Immediate::Disk { node: n, incarnation, lane });
                 }
             }
-            Action::Event(Event::Login(_)) => unreachable!("authentication is not configured"),
+            Action::Login(_) => unreachable!("authentication is not configured"),
             Action::Event(event) => self.event(n, event),
             Action::Halt(halt) => self.stop(n, Down::Halt(halt)),
         }

@@ -190,7 +190,7 @@ impl Cases {
     ) {
         match op {
             // A check of the files reads a single byte.
-            DiskOp::ReadRange(_, _, 0 | 1) => return,
+            DiskOp::ReadRange(_, _, 1) | DiskOp::Evict(_) => return,
             DiskOp::ReadRange(file, ..) => return self.on_read(n, disk, file, matches!(error, Some(DiskError::Io(_)))),
             _ => {}
         }

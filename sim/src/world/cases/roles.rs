@@ -1,8 +1,8 @@
 //! The cases of elections, quorums and synchronisation.
 
+use quorate_core::Peer;
 use quorate_core::event::{Event, Health, Port, Role, SyncKind};
 use quorate_core::ids::{Epoch, Millis, Zxid};
-use quorate_core::internal::{defers_for_slow_disk, has_slow_disk};
 
 use super::{Cases, Process, Scene, Server, Term, index};
 use crate::base::time::Micros;
@@ -149,7 +149,7 @@ impl Cases {
             return;
         };
         let is_longer = own.logged.epoch() < winner.logged.epoch() && own.logged.counter() > winner.logged.counter();
-        let is_slow = scene.nodes[n].server().is_some_and(defers_for_slow_disk);
+        let is_slow = scene.nodes[n].server().is_some_and(Peer::defers_for_slow_disk);
         counts.reach_if(Case::SlowDiskLoses, is_slow && leader < n && own.logged == winner.logged);
         let is_tie = leader < n && own.logged == winner.logged && own.logged > Zxid::ZERO && !winner.term.serves;
         counts.reach_if(Case::RestartedServerLoses, is_first && is_tie);
@@ -212,7 +212,7 @@ impl Cases {
     fn on_commit(&mut self, scene: &Scene<'_>, n: usize, zxid: Zxid) {
         self.committed = self.committed.max(zxid);
         let node = &scene.nodes[n];
-        let is_slow = node.server().is_some_and(|peer| has_slow_disk(peer, node.clock.now(scene.now).mono_ms));
+        let is_slow = node.server().is_some_and(|peer| peer.has_slow_disk(node.clock.now(scene.now).mono_ms));
         self.counts.reach_if(Case::SlowLeaderCommits, is_slow);
         self.counts.reach_if(Case::LeaderReassured, std::mem::take(&mut self.servers[n].term.doubts));
         for (other, server) in self.servers.iter().enumerate() {

@@ -1,10 +1,10 @@
 //! Limits which disks may be corrupted, so that the ensemble can still be required to recover
 //! (docs/simulator-catalogue.md 1.3, "Fault budget").
 
+use quorate_core::Peer;
 use quorate_core::event::Health;
 use quorate_core::event::Role;
 use quorate_core::ids::Zxid;
-use quorate_core::internal::{damaged_log_end, has_wrong_tree};
 
 use crate::base::names::host_name;
 use crate::base::rng::{Purpose, Stream};
@@ -174,7 +174,7 @@ impl World<'_> {
     /// Records that server `n` has stored a leader's history. A gap in its logs remains until its tree is replaced.
     pub(crate) fn record_sync(&mut self, n: usize) {
         let node = &mut self.nodes[n];
-        node.ground_truth.has_hidden_gap &= node.server().is_some_and(has_wrong_tree);
+        node.ground_truth.has_hidden_gap &= node.server().is_some_and(Peer::has_wrong_tree);
         node.ground_truth.wiped = false;
     }
 
@@ -207,11 +207,11 @@ impl World<'_> {
     /// Records that the log of server `n` ends at `last` after recovery. Leaves the fault model if the server has lost
     /// a record in a way that it cannot tell from an interrupted write.
     pub(crate) fn record_recovery(&mut self, n: usize, last: Zxid, health: Health) {
-        let has_right_tree = health != Health::Damaged && !self.nodes[n].server().is_some_and(has_wrong_tree);
+        let has_right_tree = health != Health::Damaged && !self.nodes[n].server().is_some_and(Peer::has_wrong_tree);
         if self.nodes[n].ground_truth.has_hidden_gap && has_right_tree {
             self.leave_fault_model("a server has lost an old log, which neither a zxid nor a digest reveals");
         }
-        let known_end = self.nodes[n].server().and_then(damaged_log_end).map(|(_, zxid)| zxid);
+        let known_end = self.nodes[n].server().and_then(Peer::damaged_log_end).map(|(_, zxid)| zxid);
         let (disk, end) = (&mut self.nodes[n].ground_truth, known_end.or((health == Health::Intact).then_some(last)));
         let is_undetected = disk.has_corrupt_log_end && end.is_some_and(|end| end < disk.durable);
         disk.lost_files_at = None;

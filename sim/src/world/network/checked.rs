@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use quorate_core::internal::Checksums;
+use quorate_core::checksums::Checksums;
 
 /// The checksums at one end of a connection.
 #[derive(Debug)]

@@ -10,7 +10,7 @@ mod steps;
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use quorate_core::config::{Configuration, PeerConfig, PeerOptions};
+use quorate_core::config::{Configuration, PeerConfig};
 use quorate_core::event::{AdminCommand, Event, Input, Port, Role};
 use quorate_core::join::SIZE_NODE;
 
@@ -115,8 +115,8 @@ impl Fleet {
         list.map_or(self.site_of(n).voters.len(), |file| file.lines.members.len())
     }
 
-    pub(in crate::world) fn configure(&mut self, n: usize, cfg: &mut PeerConfig, options: &mut PeerOptions) {
-        self.files[n].iter_mut().for_each(|file| file.configure(cfg, options));
+    pub(in crate::world) fn configure(&mut self, n: usize, cfg: &mut PeerConfig) {
+        self.files[n].iter_mut().for_each(|file| file.configure(cfg));
     }
 
     pub(in crate::world) fn observe(&mut self, n: usize, event: &Event) {
@@ -150,7 +150,7 @@ impl World<'_> {
     /// Returns whether server `n` passes the readiness probe. With `--join`, only a voter does.
     pub(crate) fn is_ready(&self, n: usize) -> bool {
         let counts =
-            |peer: &quorate_core::Peer| peer.options().join.is_none() || voters(peer).contains(&peer.config().sid);
+            |peer: &quorate_core::Peer| peer.config().join.is_none() || voters(peer).contains(&peer.config().sid);
         self.serves(n) && self.nodes[n].server().is_some_and(counts)
     }
 

@@ -8,10 +8,10 @@ mod steps;
 
 use std::sync::Arc;
 
-use quorate_core::config::{Configuration, Ensemble, PeerConfig, PeerOptions, SizeSource};
+use quorate_core::config::{Configuration, Ensemble, PeerConfig, SizeSource};
 use quorate_core::event::{AdminCommand, Event, Input, JoinEvent};
 use quorate_core::ids::Sid;
-use quorate_core::internal::{Advice, advice};
+use quorate_core::join::Advice;
 use quorate_core::join::SIZE_NODE;
 use quorate_core::peer::Peer;
 
@@ -110,21 +110,15 @@ impl Site {
     }
 
     /// Applies the `zoo.cfg` of machine `n` to a server that starts on it. `all` lists every machine.
-    pub(in crate::world) fn configure(
-        &self,
-        n: usize,
-        all: &Ensemble,
-        cfg: &mut PeerConfig,
-        options: &mut PeerOptions,
-    ) {
+    pub(in crate::world) fn configure(&self, n: usize, all: &Ensemble, cfg: &mut PeerConfig) {
         cfg.features.lone_voter = true;
         match &self.machines[n].deployment {
             Some(Deployment::Lines(members)) => cfg.ensemble = Some(members.clone()),
             Some(Deployment::List(count)) => {
-                setup::join(&Ensemble { members: all.members[..*count].to_vec(), version: 0 }, cfg, options);
-                options.join.iter_mut().for_each(|join| join.size = SizeSource::Replicated { initial: *count as u32 });
+                setup::join(&Ensemble { members: all.members[..*count].to_vec(), version: 0 }, cfg);
+                cfg.join.iter_mut().for_each(|join| join.size = SizeSource::Replicated { initial: *count as u32 });
             }
-            Some(Deployment::External) | None => setup::join(all, cfg, options),
+            Some(Deployment::External) | None => setup::join(all, cfg),
         }
     }
 
@@ -194,7 +188,7 @@ impl World<'_> {
         let site = self.site();
         let desired: Vec<Sid> = (1..=site.size as i64).map(Sid).collect();
         let is_ready = |n: usize| {
-            let is_voter = |peer: &Peer| voters(peer) == desired && advice(peer).is_none();
+            let is_voter = |peer: &Peer| voters(peer) == desired && peer.advice().is_none();
             self.serves(n) && self.nodes[n].server().is_some_and(is_voter) && site.unwritten_size.is_none()
         };
         (0..self.nodes.len()).find(|n| if *n < site.size { !is_ready(*n) } else { site.is_installed(*n) })

@@ -1,6 +1,7 @@
 //! Tests the checks on elections, epochs, logs and commit order, and the liveness checks after healing.
 
 use quorate_core::error::CloseReason;
+use quorate_core::error::ProtocolError;
 use quorate_core::event::{Event, Health, Role};
 use quorate_core::ids::{LinkId, Sid, Zxid};
 use quorate_sim::check::Checks;
@@ -262,12 +263,12 @@ fn z18_server_violates_the_protocol() {
         why: CloseReason::Misbehaved(what),
     };
     let mut h = History::with_leader();
-    h.event(0, closed("the leader's epoch is older than this server's accepted epoch"));
+    h.event(0, closed(ProtocolError::StaleEpoch));
     h.assert_no_violation();
-    h.event(0, closed("received a PROPOSAL that leaves a gap in the zxids"));
+    h.event(0, closed(ProtocolError::Other("received a PROPOSAL that leaves a gap in the zxids")));
     h.assert_violates("Z18");
     // Some protocol violations are allowed only after a fault that can cause them.
-    let what = "invalid length of an election notification";
+    let what = ProtocolError::NotificationLength;
     let mut h = History::with_leader();
     h.observe(Obs::Fault(&FaultSpec::new(1, At::Us { us: 1 }, FaultKind::Corrupt)));
     h.event(0, closed(what));

@@ -22,7 +22,7 @@ use quorate_net::disk::open_snapshot;
 use super::{ACLS_DIVISOR, End, Kind, STATUS_INTERVAL, Stream};
 use crate::http::access;
 use crate::http::body::CHUNK_BYTES;
-use crate::memory::internal::Reservation;
+use crate::memory::Reservation;
 
 /// The znodes that are hidden from one caller.
 pub(super) struct Visibility {

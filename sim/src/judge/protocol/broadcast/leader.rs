@@ -12,7 +12,8 @@ mod transfer;
 use std::collections::VecDeque;
 
 use quorate_core::error::CloseReason;
-use quorate_core::event::{Action, AdminCommand, CloseCause, Event, Input, LinkEvent, Port};
+use quorate_core::error::Timeout;
+use quorate_core::event::{Action, AdminCommand, Event, Input, LinkEvent, Port};
 use quorate_core::ids::{Epoch, LinkId, Millis, Sid, Zxid};
 use quorate_core::knob::Knob;
 use quorate_core::wire::packet::kind;
@@ -155,7 +156,7 @@ impl Leader {
             }
             // A leader that steps down closes every link, and then its port.
             Step::Action(Action::Close { why, .. }, _)
-                if *why == CloseReason::Done || why.cause() == Some(CloseCause::SilentQuorum) => {}
+                if matches!(why, CloseReason::Done | CloseReason::Timeout(Timeout::SilentQuorum)) => {}
             Step::Action(Action::Close { link, why }, _) => {
                 if let Some(i) = self.find(*link) {
                     self.check_close(i, why, cx);
@@ -179,7 +180,7 @@ impl Leader {
                 self.news.link = Some(link);
                 let Some(i) = self.find(link) else { return };
                 match *event {
-                    LinkEvent::Bytes(_) | LinkEvent::Messages { .. } => self.links[i].heard_ms = cx.now,
+                    LinkEvent::Bytes(_) => self.links[i].heard_ms = cx.now,
                     LinkEvent::Drained(bytes) => {
                         self.links[i].on_drained(bytes, self.phase, cx);
                         self.news.has_drained = true;

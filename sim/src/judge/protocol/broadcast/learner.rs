@@ -161,7 +161,7 @@ impl Learner {
         let own = self.conn.link;
         match *step {
             Step::Input(&Input::Link { link, ref event }) if Some(link) == own => match event {
-                LinkEvent::Bytes(_) | LinkEvent::Messages { .. } => self.conn.heard_ms = cx.now,
+                LinkEvent::Bytes(_) => self.conn.heard_ms = cx.now,
                 LinkEvent::Closed => self.on_closed(cx),
                 _ => {}
             },

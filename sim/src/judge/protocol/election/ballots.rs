@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_core::Peer;
 use quorate_core::event::{Action, Event, Health, Input, LinkEvent, Port, Role};
 use quorate_core::ids::{Epoch, Millis, Sid, Zxid};
-use quorate_core::internal::leader_timeout_ms;
 use quorate_core::knob::Knob;
 
 use super::Rule;
@@ -35,7 +34,7 @@ struct Voter {
 
 /// Returns the leader timeout of a follower, which a PING can raise between two of its pre-votes.
 pub(super) fn announced_timeout_ms(peer: &Peer) -> Millis {
-    if peer.role() == Role::Following { leader_timeout_ms(peer).unwrap_or(0) } else { 0 }
+    if peer.role() == Role::Following { peer.leader_timeout_ms().unwrap_or(0) } else { 0 }
 }
 
 #[derive(Debug)]
@@ -143,7 +142,7 @@ impl Ballots {
         // A vote in the input that activates new members may have been cast under the old ones.
         let members = peer.config().ensemble.as_ref().filter(|members| self.voters[n].version == Some(members.version));
         let may_lead = members.is_some_and(|members| weight_in(members, me) > 0);
-        if may_lead && status.awaits.is_none() && !peer.options().knobs.has(Knob::ArbitraryVoteOrder) {
+        if may_lead && status.awaits.is_none() && !peer.config().knobs.has(Knob::ArbitraryVoteOrder) {
             rulebook.require(Rule::VoteCoversOwn, history >= (status.current_epoch, peer.logged_zxid()), happened);
             let is_worse = before.is_some_and(|(round, earlier)| round == ballot.round && history < earlier);
             rulebook.require(Rule::VoteNeverWorse, !is_worse, happened);

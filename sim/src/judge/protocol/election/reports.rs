@@ -57,7 +57,7 @@ impl Reports {
                 match *input {
                     Input::Admin(AdminCommand::Shutdown) => self.is_stopping = true,
                     Input::Link { link, event: LinkEvent::Closed } => _ = self.incomplete.remove(&link),
-                    Input::Link { link, event: LinkEvent::Bytes(bytes) | LinkEvent::Messages { bytes, .. } }
+                    Input::Link { link, event: LinkEvent::Bytes(bytes) }
                         if node.port_of(link) == Some(Port::Election) =>
                     {
                         // An address may lead to another server than the one that was called.

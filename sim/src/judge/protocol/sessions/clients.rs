@@ -83,7 +83,7 @@ impl Clients {
                 self.connections.insert(link, Connection::default());
                 return;
             }
-            LinkEvent::Bytes(bytes) | LinkEvent::Messages { bytes, .. } => bytes,
+            LinkEvent::Bytes(bytes) => bytes,
             _ => return,
         };
         let Some(conn) = self.connections.get_mut(&link) else { return };

@@ -4,7 +4,6 @@ use quorate_core::disk::SESSION_ID_RESERVATION_MS;
 use quorate_core::error::DiskError;
 use quorate_core::event::{Dir, DiskOp, DiskReply, FileName, Health};
 use quorate_core::ids::{DiskOpId, Epoch, Zxid};
-use quorate_core::internal::damaged_log_end;
 
 use super::expected::{Expected, Image, Report, Tear, expected};
 use super::files::has_durable_snapshot;
@@ -170,7 +169,7 @@ impl Shadow {
     fn check_records(&self, scene: &mut Scene<'_>, report: &Report) {
         let (written, mut state) = (self.files.state, report.state);
         // While the files show how far a damaged log went, each recovery finds the damage again.
-        let shows_end = report.health == Health::Damaged && damaged_log_end(scene.peer).is_some();
+        let shows_end = report.health == Health::Damaged && scene.peer.damaged_log_end().is_some();
         state.trust =
             written.filter(|old| shows_end && old.trust < Trust::Doubtful).map_or(state.trust, |old| old.trust);
         let is_right = written.is_some_and(|written| {

@@ -3,10 +3,10 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use quorate_core::config::{Configuration, Ensemble, Member, PeerConfig, PeerOptions, SizeSource};
+use quorate_core::config::{Configuration, Ensemble, Member, PeerConfig, SizeSource};
 use quorate_core::event::Port;
 use quorate_core::ids::Sid;
-use quorate_core::internal::bypasses;
+use quorate_core::peer::bypasses;
 
 use super::plan::Deployment;
 use crate::base::names::{host_name, port_number};
@@ -66,14 +66,14 @@ pub(crate) struct File {
 }
 
 impl File {
-    pub(super) fn configure(&mut self, cfg: &mut PeerConfig, options: &mut PeerOptions) {
+    pub(super) fn configure(&mut self, cfg: &mut PeerConfig) {
         self.first_version = None;
         (cfg.features.lone_voter, cfg.features.reconfig) = (true, self.deployment != Deployment::Lines);
         cfg.ensemble = Some(self.lines.clone());
         if self.deployment.joins() {
-            setup::join(&self.lines, cfg, options);
+            setup::join(&self.lines, cfg);
         }
-        if let Some(join) = options.join.as_mut().filter(|_| self.deployment == Deployment::List) {
+        if let Some(join) = cfg.join.as_mut().filter(|_| self.deployment == Deployment::List) {
             join.size = SizeSource::Replicated { initial: self.lines.members.len() as u32 };
         }
     }
@@ -81,7 +81,7 @@ impl File {
     /// Writes the active members of the server `me`, as the real driver does.
     pub(super) fn rewrite(&mut self, me: Sid, active: Arc<Configuration>) {
         let is_first = *self.first_version.get_or_insert(active.version) == active.version;
-        let is_doubted = is_first && bypasses(me, &Ensemble::text(&active), &self.lines);
+        let is_doubted = is_first && bypasses(me, &active, &self.lines);
         if self.deployment == Deployment::Reconfig && self.is_writable && !is_doubted && active.member(me).is_some() {
             self.lines = active;
         }

@@ -1,8 +1,8 @@
 //! Carries out the steps of a [plan](super::plan).
 
 use quorate_core::config::Configuration;
+use quorate_core::disk::{MEMBERS_FILE, stored_members, with_forced_members};
 use quorate_core::event::{Dir, DiskOp, FileName};
-use quorate_core::internal::{MEMBERS_FILE, stored_members, with_forced_members};
 
 use super::plan::{Deployment, Restart, Step, Volume};
 use super::{MAIN, Mishap};

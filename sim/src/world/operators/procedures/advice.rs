@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use quorate_core::event::{AdminCommand, Input, Resolution, Role};
 use quorate_core::ids::Sid;
-use quorate_core::internal::{Advice, advice};
+use quorate_core::join::Advice;
 use quorate_core::peer::Peer;
 
 use super::{Deployment, voters};
@@ -22,7 +22,7 @@ impl World<'_> {
             let (now, has_faults, node) = (self.now, !self.faults.over, &self.nodes[n]);
             let Some(peer) = node.server().filter(|_| !node.paused) else { continue };
             let is_in_conflict = peer.conflicts(node.clock.now(now)).contains(&peer.config().sid);
-            let waits = (is_in_conflict || advice(peer).is_some()).then(|| advice(peer).cloned());
+            let waits = (is_in_conflict || peer.advice().is_some()).then(|| peer.advice().cloned());
             let site = self.site_mut();
             let earlier = site.machines[n].waits.take().filter(|(earlier, _)| Some(earlier) == waits.as_ref());
             let Some(advice) = waits else { continue };

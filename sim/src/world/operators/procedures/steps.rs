@@ -1,10 +1,11 @@
 //! The operator's steps: the procedures of docs/membership.md, and the accidents that call for them.
 
 use quorate_core::config::{Configuration, Ensemble};
+use quorate_core::disk::{MEMBERS_FILE, with_forced_members};
 use quorate_core::event::{Dir, FileName};
 use quorate_core::ids::Zxid;
-use quorate_core::internal::{MEMBERS_FILE, is_restored, with_forced_members};
 use quorate_core::join::SIZE_NODE;
+use quorate_core::join::is_restored;
 use quorate_core::lineage::FORCED_EPOCH_GAP;
 
 use super::Deployment;

@@ -6,7 +6,6 @@
 use quorate_core::error::CloseReason;
 use quorate_core::event::Role;
 use quorate_core::ids::{Millis, Zxid};
-use quorate_core::internal::has_wrong_tree;
 
 use super::link::{Link, Stage};
 use super::{Leader, News, Phase, ping_interval};
@@ -98,7 +97,7 @@ impl Leader {
         let is_ahead = self.master.is_some() && link.peer_last > self.committed;
         // A leader that steps down in the same input no longer takes the snapshot that the learner waits for.
         let awaits_snapshot = cx.peer.is_taking_snapshot() || cx.peer.role() == Role::Looking;
-        is_throttled || is_ahead || awaits_snapshot || cx.may_lack_files() || has_wrong_tree(cx.peer)
+        is_throttled || is_ahead || awaits_snapshot || cx.may_lack_files() || cx.peer.has_wrong_tree()
     }
 
     pub(super) fn settle_learner_timers(&mut self, cx: &mut Context<'_>) {

@@ -2,7 +2,6 @@
 
 use quorate_core::event::Health;
 use quorate_core::ids::{Epoch, Zxid};
-use quorate_core::internal::damaged_log_end;
 use quorate_core::wire::packet::kind;
 
 use super::{Learner, Stage};
@@ -19,7 +18,7 @@ impl Learner {
             | learner_flag::SAMPLES
             | flag_if(status.health == Health::Doubtful, learner_flag::DOUBTFUL)
             | flag_if(status.health == Health::Empty, learner_flag::EMPTY)
-            | flag_if(status.health == Health::Damaged && damaged_log_end(cx.peer).is_some(), learner_flag::LOG_END)
+            | flag_if(status.health == Health::Damaged && cx.peer.damaged_log_end().is_some(), learner_flag::LOG_END)
             | flag_if(has_failover, learner_flag::CONTACT)
             | flag_if(cx.leader_timeout_ms() > 0, learner_flag::PRE_VOTE)
             | flag_if(has_failover && cx.cfg.observer_port.is_none(), learner_flag::AWAITS_MOVES);

@@ -1,7 +1,7 @@
-//! Reads the headers of recording formats 2 and 3.
+//! Converts the headers of earlier recording formats to the JSON of the current one.
 //!
-//! Those formats hold the structs of their release as `postcard` wrote them: values without names. The tables here
-//! record that layout and must never change. A header is converted to the JSON of the current format.
+//! Formats 2 and 3 hold the structs of their release as `postcard` wrote them: values without names. The tables here
+//! record that layout and must never change.
 
 use serde_json::{Map, Value, json};
 
@@ -131,7 +131,7 @@ const AUTH: Layout = Struct(&[
 ]);
 
 /// Converts the body of a header frame to JSON. Returns `None` if it does not have the layout of `format`.
-pub(super) fn header(format: u8, body: &[u8]) -> Option<Value> {
+pub(super) fn from_postcard(format: u8, body: &[u8]) -> Option<Value> {
     let mut reader = Reader(body);
     let mut header = read(&HEADER, format, &mut reader)?;
     if format == 2 {
@@ -142,6 +142,46 @@ pub(super) fn header(format: u8, body: &[u8]) -> Option<Value> {
         header["proposed"] = read(&CONFIGURATION, format, &mut reader)?;
     }
     reader.0.is_empty().then_some(header)
+}
+
+/// Moves the settings that formats 2 to 6 keep beside `config` into it. A mechanism whose setting is missing did not
+/// exist yet, so it is off.
+pub(super) fn with_one_config(header: Value) -> Value {
+    let mut all = json!({
+        "config": { "timing": { "failover_hold_ms": 0 } },
+        "options": {
+            "leader_timeout_ms": 0, "file_check_interval_ms": 0, "scrub_interval_ms": 0, "keeper_dialect": true,
+            "transfers_on_slow_disk": true, "budget_error": "QuotaExceeded"
+        }
+    });
+    overlay(&mut all, header);
+    let of = |name: &str| &all["options"][name];
+    let moved = json!({ "config": {
+        "proposed": all["proposed"],
+        "join": of("join"),
+        "timing": { "leader_timeout_ms": of("leader_timeout_ms") },
+        "storage": {
+            "file_check_interval_ms": of("file_check_interval_ms"), "scrub_interval_ms": of("scrub_interval_ms")
+        },
+        "features": {
+            "keeper_dialect": of("keeper_dialect"), "transfers_on_slow_disk": of("transfers_on_slow_disk"),
+            "budget_error": of("budget_error")
+        }
+    }});
+    overlay(&mut all, moved);
+    all
+}
+
+/// Replaces the values of `base` with those of `top`, and keeps the fields that `top` lacks.
+pub(super) fn overlay(base: &mut Value, top: Value) {
+    match (base, top) {
+        (Value::Object(base), Value::Object(top)) => {
+            for (name, value) in top {
+                overlay(base.entry(name).or_insert(Value::Null), value);
+            }
+        }
+        (base, top) => *base = top,
+    }
 }
 
 fn read(layout: &Layout, format: u8, reader: &mut Reader<'_>) -> Option<Value> {

@@ -1,5 +1,4 @@
-//! The part of the server's account for memory that other threads hold for the admin server (docs/memory.md). It is not
-//! offered to users.
+//! The part of the server's account for memory that other threads hold for the admin server (docs/memory.md).
 //!
 //! The state machine keeps the account. Whenever its thread is woken, it learns what is held here and says how much may be.
 
@@ -9,7 +8,6 @@ use std::time::{Duration, Instant};
 
 use quorate_core::config::MemoryBudget;
 use quorate_core::event::AdminCommand;
-use quorate_core::internal::memory_account;
 use quorate_core::peer::Peer;
 use quorate_net::Remote;
 
@@ -52,7 +50,7 @@ impl Account {
     pub(crate) fn update(&self, peer: &Peer) {
         let mut state = self.lock();
         state.memory.clone_from(&peer.config().limits.memory);
-        state.rooms = memory_account(peer).map(|account| (account.admin_room, account.admin_room_at_best));
+        state.rooms = peer.memory_account().map(|account| (account.admin_room, account.admin_room_at_best));
     }
 
     /// Returns the command that tells the state machine what is held, if that has changed.

@@ -1,3 +1,0 @@
-//! What Quorate's own packages need, and what is not offered to users.
-
-pub mod memory_limit;
