@@ -48,7 +48,6 @@ pub mod internal {
     pub use crate::scenario::idle::fault_entries;
     pub use crate::scenario::reaches::cases;
     pub use crate::search::variants::{control, variant, with_current_generator};
-    pub use crate::simulation::attach::internal::serve as attach;
 }
 
 /// Runs custom state machines in place of servers.

@@ -1,4 +1,4 @@
-//! Tests `quorate sim attach`: the kept sample of its protocol, its files, and bad input.
+//! Tests `quorate sim attach`: the sample of its protocol, its files, and bad input.
 
 use std::fs;
 use std::process::Output;
@@ -7,16 +7,10 @@ use serde_json::{Value, json};
 
 use crate::support::{TempDir, quorate};
 
-/// A conversation in each protocol. They must keep working, so add to them only at their ends.
-const SAMPLES: [&str; 3] = [
-    include_str!("../vectors/attach-1.txt"),
-    include_str!("../vectors/attach-2.txt"),
-    include_str!("../vectors/attach-3.txt"),
-];
+const SAMPLE: &str = include_str!("../vectors/attach.txt");
 /// The values that depend on the version of Quorate.
 const VOLATILE: [&str; 5] = ["version", "now_us", "data", "digest", "story"];
-const HELLO: &str = r#"{"do":"hello","protocol":1}"#;
-const HELLO_2: &str = r#"{"do":"hello","protocol":2}"#;
+const HELLO: &str = r#"{"do":"hello","protocol":3}"#;
 const START: &str = r#"{"do":"start","seed":1}"#;
 const FINISH: &str = r#"{"do":"finish"}"#;
 
@@ -46,12 +40,8 @@ fn stable(value: &Value) -> Value {
 }
 
 #[test]
-fn the_sample_of_each_protocol_still_works() {
-    SAMPLES.into_iter().for_each(converse);
-}
-
-fn converse(sample: &'static str) {
-    let (dir, side) = (TempDir::new("attach"), |mark| sample.lines().filter_map(move |line| line.strip_prefix(mark)));
+fn the_sample_conversation_works() {
+    let (dir, side) = (TempDir::new("attach"), |mark| SAMPLE.lines().filter_map(move |line| line.strip_prefix(mark)));
     let (replies, output) = attach(&dir, &side("> ").collect::<Vec<_>>());
     let expected: Vec<Value> = side("< ").map(|line| stable(&line.parse().unwrap())).collect();
     assert_eq!(replies.iter().map(stable).collect::<Vec<_>>(), expected);
@@ -75,14 +65,13 @@ fn a_saved_seed_replays_in_another_process_and_has_a_diagram() {
 fn bad_input_ends_the_process_with_its_line_and_its_cause() {
     let connect = r#"{"do":"connect","conn":0,"client":1,"server":1}"#;
     let cases: &[(&[&str], &str)] = &[
-        (&[r#"{"do":"hello","protocol":4,"more":0}"#], "line 1: Quorate 0.1.0 speaks protocols 1 to 3, not 4"),
-        (&[HELLO_2, "", r#"{"do":"start","seed":1,"sessions_us":[]}"#], "line 3: \"sessions_us\" needs protocol 3"),
-        (&[HELLO, r#"{"do":"start","seed":1,"kinds":[]}"#], "need protocol 2"),
-        (&[HELLO_2, r#"{"do":"start","seed":1,"kinds":["implode"]}"#], r#"seeds have no fault "implode"; choose from"#),
-        (&[HELLO_2, r#"{"do":"start","seed":1,"delay_us":9000000000}"#], "delay: expected 0ns to 3600s"),
-        (&[HELLO_2, r#"{"do":"start","file":"x.json","delay_us":2}"#], "a scenario has its own"),
+        (&[r#"{"do":"hello","protocol":4,"more":0}"#], "line 1: Quorate VERSION speaks protocol 3, not 4"),
+        (&[r#"{"do":"hello","protocol":2}"#], "speaks protocol 3, not 2"),
+        (&[HELLO, r#"{"do":"start","seed":1,"kinds":["implode"]}"#], r#"seeds have no fault "implode"; choose from"#),
+        (&[HELLO, r#"{"do":"start","seed":1,"delay_us":9000000000}"#], "delay: expected 0ns to 3600s"),
+        (&[HELLO, r#"{"do":"start","file":"x.json","delay_us":2}"#], "a scenario has its own"),
         (&[START], r#"line 1: expected {"do":"hello""#),
-        (&[HELLO, "start 7"], "line 2: expected one JSON object per line"),
+        (&[HELLO, "", "start 7"], "line 3: expected one JSON object per line"),
         (&[HELLO, "7"], r#"expected an object with the key "do""#),
         (&[HELLO, r#"{"do":"begin"}"#], "unknown variant `begin`"),
         (&[HELLO, r#"{"do":"start","seed":1,"client":2}"#], "unknown field `client`"),
@@ -103,7 +92,7 @@ fn bad_input_ends_the_process_with_its_line_and_its_cause() {
     ];
     let dir = TempDir::new("attach");
     for (lines, cause) in cases {
-        let cause = cause.replace("0.1.0", quorate_sim::scenario::VERSION);
+        let cause = cause.replace("VERSION", quorate_sim::scenario::VERSION);
         let (replies, output) = attach(&dir, lines);
         let error = replies.last().unwrap();
         assert!(error["type"] == "error" && error["message"].as_str().unwrap().contains(&cause), "{lines:?}: {error}");

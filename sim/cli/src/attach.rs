@@ -6,7 +6,7 @@ use std::path::Path;
 use quorate_sim::report::{Picture, plain_text};
 use quorate_sim::scenario::Scenario;
 use quorate_sim::simulation::Report;
-use quorate_sim::simulation::attach::Host;
+use quorate_sim::simulation::attach::{Host, serve};
 use quorate_support::exit::SimExit;
 use quorate_support::input::{self, Limit};
 use quorate_support::output::{self, usage};
@@ -17,7 +17,7 @@ use crate::source;
 struct Streams(StdinLock<'static>);
 
 pub(crate) fn attach() -> SimExit {
-    let served = quorate_sim::internal::attach(&mut Streams(io::stdin().lock()), crate::seed_run::binary);
+    let served = serve(&mut Streams(io::stdin().lock()), crate::seed_run::binary);
     served.map_or_else(|why| usage(&plain_text(&why)), |()| SimExit::Clean)
 }
 

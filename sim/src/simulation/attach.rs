@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::{Connection, Error, Event, Failure, Report, Setup, Simulation, is_saved_run, minimise::minimise, nearby};
+use super::{Connection, Error, Event, Failure, Report, Simulation, is_saved_run, minimise::minimise, nearby};
 use crate::Options;
 use crate::report::Picture;
 use crate::scenario::{Scenario, VERSION};
 use lines::{Command, EventLine, Reply, Start, Summary, from_hex, to_hex};
 
-/// The newest version of the protocol. The earlier ones are served too.
+/// The version of the protocol.
 const PROTOCOL: u64 = 3;
 /// The number of runs that `minimise` and `search` may take by default.
 const DEFAULT_RUNS: u32 = 200;
@@ -32,24 +32,13 @@ pub trait Host {
     fn write_diagram(&mut self, file: &str, command: &str, report: &Report, facts: &mut Picture) -> Result<(), String>;
 }
 
-/// Serves runs until the input ends.
+/// Serves runs until the input ends. `binary` returns the hash of this program, which tells its own files from those of
+/// others.
 ///
 /// # Errors
 /// Stops at the first error, after sending it to the application too.
-pub fn serve(host: &mut dyn Host) -> Result<(), String> {
-    internal::serve(host, || 0)
-}
-
-pub(crate) mod internal {
-    use super::{Host, PROTOCOL, Session};
-
-    /// Like [`super::serve`]. `binary` returns the hash of this program, which tells its own files from those of others.
-    pub fn serve(host: &mut dyn Host, binary: fn() -> u64) -> Result<(), String> {
-        super::report_error(&mut Session { host, binary, line: 0, protocol: PROTOCOL, saved_by: None })
-    }
-}
-
-fn report_error(session: &mut Session<'_>) -> Result<(), String> {
+pub fn serve(host: &mut dyn Host, binary: fn() -> u64) -> Result<(), String> {
+    let mut session = Session { host, binary, line: 0, saved_by: None };
     session.serve().map_err(|why| {
         let message = format!("line {}: {why}", session.line);
         // The application may be gone.
@@ -65,8 +54,6 @@ struct Session<'a> {
     saved_by: Option<(String, u64)>,
     /// The number of the line that was read last.
     line: u64,
-    /// The version that the application has asked for.
-    protocol: u64,
 }
 
 impl Session<'_> {
@@ -96,15 +83,14 @@ impl Session<'_> {
         if hello["do"] != "hello" {
             return Err(format!(r#"expected {{"do":"hello","protocol":{PROTOCOL}}} first"#));
         }
-        let Some(protocol @ 1..=PROTOCOL) = hello["protocol"].as_u64() else {
+        if hello["protocol"] != PROTOCOL {
             return Err(format!(
-                "Quorate {VERSION} speaks protocols 1 to {PROTOCOL}, not {}; use matching versions of Quorate and of \
+                "Quorate {VERSION} speaks protocol {PROTOCOL}, not {}; use matching versions of Quorate and of \
                  the library that attaches",
                 hello["protocol"]
             ));
-        };
-        self.protocol = protocol;
-        self.reply(&Reply::Hello { protocol, version: VERSION })?;
+        }
+        self.reply(&Reply::Hello { protocol: PROTOCOL, version: VERSION })?;
         let mut last: Option<Report> = None;
         let unfinished = || "no run has finished yet".to_owned();
         while let Some(command) = self.read()? {
@@ -116,7 +102,6 @@ impl Session<'_> {
                     self.reply(&Reply::Saved)?;
                 }
                 Command::Minimise { runs } => last = Some(self.minimise(last.ok_or_else(unfinished)?, runs)?),
-                Command::Search { .. } if self.protocol < 3 => return Err(r#""search" needs protocol 3"#.into()),
                 Command::Search { runs } => last = Some(self.search(last.ok_or_else(unfinished)?, runs)?),
                 _ => return Err(r#"no run is in progress; send "start" first"#.into()),
             }
@@ -126,17 +111,10 @@ impl Session<'_> {
 
     fn scenario(&mut self, start: &Start) -> Result<Scenario, String> {
         let seed = start.seed.map(|seed| seed.0);
-        if self.protocol < 2 && (start.kinds.is_some() || start.delay_us.is_some()) {
-            return Err(r#""kinds" and "delay_us" need protocol 2"#.into());
-        }
-        if self.protocol < 3 && start.sessions_us.is_some() {
-            return Err(r#""sessions_us" needs protocol 3"#.into());
-        }
-        let setup = start.applied_to(if self.protocol < 3 { Setup::scaled() } else { Setup::overrunning() });
         let scenario = match (&start.file, &start.scenario) {
             (None, None) => {
                 let seed = seed.ok_or(r#"expected "seed", "file" or "scenario""#)?;
-                return setup.scenario(seed).map_err(|e| e.to_string());
+                return start.setup().scenario(seed).map_err(|e| e.to_string());
             }
             (Some(_), Some(_)) => return Err(r#"use either "file" or "scenario""#.into()),
             _ if start.has_setup() => {
@@ -161,7 +139,7 @@ impl Session<'_> {
             let command = start.command.as_deref().unwrap_or("quorate sim attach");
             self.host.write_diagram(file, command, &report, picture)?;
         }
-        self.reply(&Reply::Finished(Summary::of(&report, None, self.protocol)))?;
+        self.reply(&Reply::Finished(Summary::of(&report, None)))?;
         Ok(report)
     }
 
@@ -173,7 +151,7 @@ impl Session<'_> {
         let mut play = |scenario: &Scenario| self.play(scenario, Options::default()).map_err(|e| error = Some(e)).ok();
         let (report, runs) = minimise(report, runs.unwrap_or(DEFAULT_RUNS), &mut play);
         error.map_or(Ok(()), Err)?;
-        self.reply(&Reply::Minimised(Summary::of(&report, Some(runs), self.protocol)))?;
+        self.reply(&Reply::Minimised(Summary::of(&report, Some(runs))))?;
         Ok(report)
     }
 
@@ -186,7 +164,7 @@ impl Session<'_> {
         let mut play = |scenario: &Scenario| self.play(scenario, Options::default()).map_err(|e| error = Some(e)).ok();
         let (report, runs) = nearby::search(report, runs, &mut play);
         error.map_or(Ok(()), Err)?;
-        self.reply(&Reply::Searched { saved_by, summary: Summary::of(&report, Some(runs), self.protocol) })?;
+        self.reply(&Reply::Searched { saved_by, summary: Summary::of(&report, Some(runs)) })?;
         Ok(report)
     }
 
@@ -207,7 +185,7 @@ impl Session<'_> {
         let us = |time: Duration| time.as_micros() as u64;
         let (seed, servers, clients) = (lines::Seed(sim.seed()), sim.servers(), sim.clients());
         let (now_us, heal_us) = (us(sim.now()), us(sim.heals_at()));
-        let tick_us = (self.protocol >= 3).then(|| sim.world.ticks(1));
+        let tick_us = sim.world.ticks(1);
         self.reply(&Reply::Started { seed, servers, clients, now_us, heal_us, tick_us })?;
         let mut conns = Connections::default();
         loop {

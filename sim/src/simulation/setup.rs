@@ -76,8 +76,6 @@ pub struct Setup {
     pub delay: Duration,
     /// Whether faults only begin within `duration`, and end when they are over.
     pub(super) may_overrun: bool,
-    /// Whether the tick is 100 ms, and sessions can have 1 s.
-    is_scaled: bool,
 }
 
 impl Default for Setup {
@@ -92,22 +90,11 @@ impl Default for Setup {
             kinds: all_kinds().into_iter().filter(|kind| *kind != FORCED_EXPIRY).map(String::from).collect(),
             delay: Duration::ZERO,
             may_overrun: false,
-            is_scaled: false,
         }
     }
 }
 
 impl Setup {
-    /// Returns the defaults of protocols 1 and 2 of `sim attach`. Their libraries wait only 5 s for a session to expire.
-    pub(super) fn scaled() -> Self {
-        Self { session_timeout: Duration::from_secs(4), sessions: Vec::new(), is_scaled: true, ..Self::default() }
-    }
-
-    /// Returns the defaults of protocol 3, in which every outage lasts as long as it is meant to.
-    pub(super) fn overrunning() -> Self {
-        Self { may_overrun: true, ..Self::default() }
-    }
-
     /// Returns the scenario of a seed. A third of the seeds turn seamless failover off, which ZooKeeper lacks.
     ///
     /// # Errors
@@ -142,28 +129,26 @@ impl Setup {
 
     /// Gives the servers every default that a client can notice.
     fn quiet_run(&self, duration: Duration) -> RunSpec {
-        let mut spec = quiet_run(duration, self.tick_ms());
+        let mut spec = quiet_run(duration, Some(self.tick_ms()));
         (spec.topology.voters, spec.topology.clients) = (self.servers, self.clients);
         spec.timing.session_ms = self.granted_ms();
-        if !self.is_scaled {
-            let (real, mut settings) = (usual_timing(), RunSettings::of(&spec));
-            settings.container_check = Some(real.container_check_ms);
-            settings.sessionless = Some(real.sessionless_ms);
-            settings.min_notification = Some(real.min_notification_ms);
-            settings.store_in(&mut spec);
-            spec.limits.connections_of_address = quorate_core::config::Limits::default().max_client_cnxns;
-        }
+        let (real, mut settings) = (usual_timing(), RunSettings::of(&spec));
+        settings.container_check = Some(real.container_check_ms);
+        settings.sessionless = Some(real.sessionless_ms);
+        settings.min_notification = Some(real.min_notification_ms);
+        settings.store_in(&mut spec);
+        spec.limits.connections_of_address = quorate_core::config::Limits::default().max_client_cnxns;
         spec
     }
 
     /// Returns the shortest and the longest session timeout that servers grant.
     fn granted_ms(&self) -> [i64; 2] {
         let longest = self.session_timeout.as_millis() as i64;
-        [if self.is_scaled { 1000 } else { usual_timing().min_session_ms.min(longest) }, longest]
+        [usual_timing().min_session_ms.min(longest), longest]
     }
 
-    fn tick_ms(&self) -> Option<i64> {
-        (!self.is_scaled).then(|| self.granted_ms()[0] / 2)
+    fn tick_ms(&self) -> i64 {
+        self.granted_ms()[0] / 2
     }
 
     /// Returns the timeout that one of the application's sessions is granted.
@@ -204,7 +189,7 @@ impl Setup {
         let server = if s.permille(650) { Host::Leader } else { Host::Follower };
         // An outage is either noticed but harmless, or outlasts the session, which expires at the next tick.
         let session_ms = self.session_ms(s);
-        let expiry_ms = session_ms + self.tick_ms().unwrap_or(0).unsigned_abs();
+        let expiry_ms = session_ms + self.tick_ms().unsigned_abs();
         let outage_ms = if s.permille(500) { s.log_between(50, session_ms) } else { expiry_ms + s.between(300, 2000) };
         let (hold_ms, brief_ms) = (Some(outage_ms as i64), Some(s.log_between(100, 3000) as i64));
         let of = |kind| FaultSpec::new(0, At::Us { us: 0 }, kind);

@@ -1,5 +1,4 @@
-//! The lines of the protocol. `server/tests/vectors/attach-1.txt` is a sample of each, and the later samples have what
-//! their protocols add.
+//! The lines of the protocol. `server/tests/vectors/attach.txt` has a sample of each.
 
 use core::time::Duration;
 
@@ -58,12 +57,13 @@ impl Start {
             || self.sessions_us.is_some()
     }
 
-    pub(super) fn applied_to(&self, mut setup: Setup) -> Setup {
+    pub(super) fn setup(&self) -> Setup {
+        let mut setup = Setup::default();
         let duration = |us: Option<u64>, default| us.map_or(default, Duration::from_micros);
         setup.servers = self.servers.unwrap_or(setup.servers);
         setup.clients = self.clients.unwrap_or(setup.clients);
         setup.duration = duration(self.duration_us, setup.duration);
-        setup.may_overrun &= self.duration_us.is_none();
+        setup.may_overrun = self.duration_us.is_none();
         setup.session_timeout = duration(self.session_timeout_us, setup.session_timeout);
         setup.delay = duration(self.delay_us, setup.delay);
         setup.faults = self.faults.unwrap_or(setup.faults);
@@ -89,8 +89,7 @@ pub(super) enum Reply<'a> {
         clients: u32,
         now_us: u64,
         heal_us: u64,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        tick_us: Option<u64>,
+        tick_us: u64,
     },
     Injected {
         hit: bool,
@@ -138,12 +137,6 @@ pub(super) struct Summary<'a> {
     story: String,
     failure: Option<&'a Failure>,
     violation: Option<ViolationLine<'a>>,
-    #[serde(flatten)]
-    added: Option<AddedInProtocol2<'a>>,
-}
-
-#[derive(Serialize)]
-struct AddedInProtocol2<'a> {
     faults_met: u64,
     notes: &'a [String],
 }
@@ -155,7 +148,7 @@ struct ViolationLine<'a> {
 }
 
 impl<'a> Summary<'a> {
-    pub(super) fn of(report: &'a Report, runs: Option<u32>, protocol: u64) -> Self {
+    pub(super) fn of(report: &'a Report, runs: Option<u32>) -> Self {
         let outcome = report.outcome();
         Self {
             runs,
@@ -167,7 +160,8 @@ impl<'a> Summary<'a> {
             story: report.story_text(),
             failure: report.failure(),
             violation: outcome.violation.as_ref().map(|v| ViolationLine { invariant: v.invariant, text: &v.text }),
-            added: (protocol >= 2).then(|| AddedInProtocol2 { faults_met: report.faults_met(), notes: &report.notes }),
+            faults_met: report.faults_met(),
+            notes: &report.notes,
         }
     }
 }
