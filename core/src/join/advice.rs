@@ -154,7 +154,7 @@ impl fmt::Display for Advice {
             Self::FounderSilent => write!(
                 f,
                 "waiting for server {FOUNDER} to report its initial size, before voters are added. Start it with \
-                 --join, and upgrade it if it runs version 0.2.0"
+                 --join"
             ),
             Self::FoundsAgain { initial, size } => write!(
                 f,

@@ -23,7 +23,7 @@ impl ConfigBuilder<'_> {
         let names = certificates.first().map(Certificate::hosts_text).unwrap_or_default();
         let what = format!(
             "the certificate is for [{names}], but the line of server {} has the host {host}. Other servers reject a \
-             certificate that lacks the name or address by which they know this server, which Quorate 0.3.0 did not. \
+             certificate that lacks the name or address by which they know this server. \
              Get a certificate for it, or first set {KEY}=false on every server",
             own.sid
         );

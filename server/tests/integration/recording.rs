@@ -184,9 +184,7 @@ fn newest_steps_are_replayable_beyond_the_size_limit() {
     // Under load a part may lack a state image. Its replay then starts from the previous part's image.
     let (bytes, mut torn) = (read(newest), read(".1"));
     let recording = Recording::open(&bytes).unwrap();
-    let options = &recording.options;
-    let image_end =
-        recording.header.encode_with(options).len() + FRAME_HEAD + recording.image.expect("it has one").len();
+    let image_end = recording.header.encode().len() + FRAME_HEAD + recording.image.expect("it has one").len();
     fs::write(format!("{file}{newest}"), &bytes[..image_end - 100]).unwrap();
     let out = replay(&format!("{file}{older}"), &["--json"]);
     assert_eq!((out.status.code(), &json(&out)["verdict"]), (Some(0), &"same".into()), "{out:?}");
@@ -195,7 +193,7 @@ fn newest_steps_are_replayable_beyond_the_size_limit() {
         "a truncated later part must be only a note: {out:?}"
     );
     let header = Header { begins: StartPoint::Middle, ..recording.header };
-    fs::write(format!("{file}{newest}"), [&header.encode_with(options)[..], &bytes[image_end..]].concat()).unwrap();
+    fs::write(format!("{file}{newest}"), [&header.encode()[..], &bytes[image_end..]].concat()).unwrap();
     let out = json(&replay(&format!("{file}{newest}"), &["--json"]));
     assert_eq!((&out["verdict"], &out["steps"]), (&"same".into(), &steps[0]), "{out}");
     assert!(out["notes"].to_string().contains("the replay started in"), "{out}");
@@ -248,20 +246,19 @@ fn recordings_of_every_format_open() {
             assert_eq!(config.ensemble.as_ref().map_or(0, |ensemble| ensemble.members.len()), members);
             let steps = std::iter::from_fn(|| recording.next_step()).count();
 
-            // Today's core may act differently. Every recorded input is shown all the same.
+            // They are not replayed, but every recorded input is shown.
             let page = tmp.file("page.html");
             let out = replay(&file, &["--json", "--html", &page]);
             let report = json(&out);
             assert_eq!((&report["format"], &report["steps"]), (&format.into(), &steps.into()), "{report}");
             assert!(report["same_build"] == false && report["flaw"].is_null(), "{report}");
-            // Until the next release, this build has the version of the last one, so a difference is not tolerated.
-            let is_strict = dir == env!("CARGO_PKG_VERSION") && report["verdict"] == "diverged";
-            assert_eq!(out.status.code(), Some(if is_strict { 6 } else { 0 }), "{out:?}");
+            assert_eq!((out.status.code(), &report["verdict"]), (Some(0), &"read".into()), "{out:?}");
+            assert_eq!(replay(&file, &["--strict"]).status.code(), Some(6));
             let page = fs::read_to_string(page).unwrap();
             assert!(page.contains("create /sample") && page.contains("recorded by another build"), "{file}");
             assert!(members == 0 || page.contains("NEWLEADER"), "{file}");
             let trace = String::from_utf8(replay(&file, &["--trace"]).stdout).unwrap();
-            assert!(trace.contains("admin: Shutdown") && trace.contains("note: recorded by"), "{trace}");
+            assert!(trace.contains("admin: Shutdown") && trace.contains("another version made this"), "{trace}");
         }
     }
 }
@@ -281,26 +278,23 @@ fn recordings_with_the_inputs_of_format_5_open() {
 }
 
 #[test]
-fn an_old_recording_that_diverges_is_read_to_its_end() {
+fn a_recording_of_another_build_that_diverges_is_read_to_its_end() {
     let tmp = TempDir::new("diverges");
-    let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/vectors/releases/33ea2f6/follower.recording");
-    let mut bytes = fs::read(sample).unwrap();
-    // A header that names another address for every member makes the core dial it.
-    let body = 16 + FRAME_HEAD..16 + FRAME_HEAD + u32::from_le_bytes(bytes[16..20].try_into().unwrap()) as usize;
-    while let Some(at) = bytes[body.clone()].windows(9).position(|text| text == b"127.0.0.1") {
-        bytes[body.start + at + 8] = b'2';
-    }
-    let head = quorate_recording::format::frame_head(&bytes[body.clone()]);
-    bytes[16..body.start].copy_from_slice(&head);
     let (file, page) = (tmp.file("recording"), tmp.file("page.html"));
-    fs::write(&file, bytes).unwrap();
+    let server = Server::start(&tmp, &["--record", &file]);
+    server.traffic("a", 1, 10);
+    server.stop();
+    let bytes = fs::read(&file).unwrap();
+    let mut header = Recording::open(&bytes).unwrap().header;
+    let steps = &bytes[header.encode().len()..];
+    header.build += 1;
+    header.config.storage.prealloc_bytes /= 2;
+    fs::write(&file, [&header.encode()[..], steps].concat()).unwrap();
 
     let out = replay(&file, &["--trace", "--html", &page]);
-    assert_eq!(out.status.code(), Some(0), "{out:?}");
+    assert_eq!(out.status.code(), Some(6), "{out:?}");
     let trace = String::from_utf8(out.stdout).unwrap();
     let (_, rest) = trace.split_once("only inputs follow").expect("it diverges");
     assert!(rest.contains("admin: Shutdown") && rest.contains("another build made this recording"), "{trace}");
-    let page = fs::read_to_string(page).unwrap();
-    assert!(page.contains("create /sample") && page.contains("NEWLEADER") && page.contains("only inputs are shown"));
-    assert_eq!(replay(&file, &["--strict"]).status.code(), Some(6));
+    assert!(fs::read_to_string(page).unwrap().contains("only inputs are shown"));
 }

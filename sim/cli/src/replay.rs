@@ -154,7 +154,7 @@ fn replay_recording(options: &Replay, bytes: &[u8]) -> SimExit {
     });
     let exit = match replayed.verdict {
         "diverged" => SimExit::Determinism,
-        "read" if options.strict && replayed.at_step.is_some() => SimExit::Determinism,
+        "read" if options.strict => SimExit::Determinism,
         "panic" => SimExit::Panic,
         _ if replayed.flaw.is_some_and(|f| f.contains("corrupt")) => SimExit::Usage,
         _ => SimExit::Clean,

@@ -48,6 +48,7 @@ impl QueryClient {
         Self { queries, remote, running, next_query_at: Instant::now() }
     }
 
+    /// Returns the account in which responses reserve their memory.
     pub const fn memory(&self) -> &Arc<Account> {
         &self.running.memory
     }
