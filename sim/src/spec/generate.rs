@@ -79,6 +79,12 @@ impl fmt::Display for Version {
 }
 
 impl RunSpec {
+    /// Returns the run of `seed`, which is that of `quorate sim run`.
+    #[must_use]
+    pub fn from_seed(seed: u64) -> Self {
+        v3::generate(seed)
+    }
+
     /// Returns the run that a version of the generator makes of `seed`.
     #[must_use]
     pub fn generated(version: Version, seed: u64) -> Self {
