@@ -29,7 +29,8 @@ pub mod model;
 #[doc(hidden)]
 pub mod report;
 pub mod scenario;
-mod search;
+#[doc(hidden)]
+pub mod search;
 pub mod simulation;
 pub mod spec;
 mod world;
@@ -38,6 +39,7 @@ mod world;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::base::names::fault_name;
+    pub use crate::check::case::cases;
     pub use crate::judge::{
         ByFault, Comparison, REFERENCE, Shortfall, compare_with_zookeeper, is_about_twins, run_compared,
     };
@@ -46,8 +48,15 @@ pub mod internal {
     pub use crate::report::story::encounters::Encounter;
     pub use crate::scenario::bugs::planted;
     pub use crate::scenario::idle::fault_entries;
-    pub use crate::scenario::reaches::cases;
     pub use crate::search::variants::{control, variant, with_current_generator};
+}
+
+/// Compares a run with its twin on a model of ZooKeeper (docs/production-runs.md).
+#[doc(hidden)]
+pub mod twins {
+    pub use crate::judge::{
+        ByFault, Comparison, REFERENCE, Shortfall, compare_with_zookeeper, is_about_twins, run_compared,
+    };
 }
 
 /// Runs custom state machines in place of servers.

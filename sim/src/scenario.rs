@@ -109,10 +109,11 @@ pub struct Expect {
     pub min_faults: Option<u64>,
     /// The planted bugs (catalogue ids) that this run must detect, each with a list of invariants of which one must be
     /// violated. This field does not enable the bugs; without them the run must give [`Expect::verdict`].
-    ///
-    /// The key `reaches` is no planted bug, but holds [`Expect::reaches`]. [`Expect::planted_bugs`] leaves it out.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub mutants: BTreeMap<String, Vec<String>>,
+    /// The cases, protocol rules, knobs and exceptions that the run must reach.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub reaches: Vec<String>,
     /// The length of the longest outage in ms. This and the following fields exist only in schema 2.
     #[serde(skip)]
     pub longest_outage_ms: Option<Range>,
@@ -155,6 +156,27 @@ impl fmt::Display for Difference {
 }
 
 impl Scenario {
+    /// Creates a scenario of this version that expects its run to pass.
+    #[must_use]
+    pub fn new(name: impl Into<String>, spec: RunSpec) -> Self {
+        let expect = Expect { verdict: "pass".into(), ..Expect::default() };
+        Self { name: name.into(), note: String::new(), version: VERSION.into(), binary: 0, spec, expect }
+    }
+
+    /// Returns the run with a planted bug.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn planted(&self, bug: &str) -> RunSpec {
+        bugs::planted(self, bug)
+    }
+
+    /// Returns each entry of the file's `faults`.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn fault_entries(&self, locator: &Locator) -> Vec<(Vec<u32>, String)> {
+        idle::fault_entries(self, locator)
+    }
+
     /// Parses the text of a scenario file. `file` is used in error messages and as the default name.
     ///
     /// # Errors

@@ -3,4 +3,4 @@
 pub mod corpus;
 pub mod exhaust;
 pub mod shrink;
-pub(crate) mod variants;
+pub mod variants;

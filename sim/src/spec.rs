@@ -29,6 +29,8 @@ pub mod workload;
 use crate::base::rng::Stream;
 use std::collections::BTreeMap;
 
+#[doc(hidden)]
+pub use crate::base::names::fault_name;
 pub(crate) use fault::Lookups;
 #[doc(hidden)]
 pub use fault::{Choice, CrashPoint, Fault};

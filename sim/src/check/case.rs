@@ -181,3 +181,8 @@ cases! {
     BackupRepeatsSnapshot "backup-repeats-snapshot" "a single backup cannot list its snapshot, and takes another",
     BackupPrunesInSteps "backup-prune-stores-twice" "pruning a backup stores the manifest twice",
 }
+
+/// Returns the name and the description of each case.
+pub fn cases() -> impl Iterator<Item = (&'static str, &'static str)> {
+    Case::ALL.iter().map(|case| (case.name(), case.text()))
+}

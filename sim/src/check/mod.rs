@@ -70,6 +70,8 @@ mod tests;
 mod tree;
 mod watch;
 
+pub use case::cases;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hash as _;
 use std::rc::Rc;

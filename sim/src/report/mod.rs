@@ -15,7 +15,7 @@
 //! Reporting is only active if the run's [`crate::Options`] request it, and it never affects the run.
 
 pub(crate) mod contact;
-pub(crate) mod costs;
+pub mod costs;
 mod describe;
 pub mod exercised;
 mod picture;

@@ -15,7 +15,8 @@ mod writes;
 
 use serde::{Deserialize, Serialize};
 
-pub use builder::{Disruption, StoryBuilder, StoryEvent};
+pub use builder::{Disruption, StoryBuilder, StoryEvent, encounters};
+pub use encounters::Encounter;
 pub use observer::StoryCheck;
 pub use text::duration_text;
 

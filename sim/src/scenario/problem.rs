@@ -93,6 +93,14 @@ impl Locator {
         }
     }
 
+    /// Says which keys of the file no longer have an effect.
+    #[must_use]
+    pub fn notes(&self) -> Vec<Problem> {
+        let has_no_effect = |key: &&str| self.plain.contains(&format!("{:?}", key.rsplit('.').next().unwrap_or(key)));
+        let keys = ["network.typed", "settings.tolerates_stalls"].into_iter().filter(has_no_effect);
+        keys.map(|key| self.problem(key, "this key no longer has an effect")).collect()
+    }
+
     /// Like [`Problem::at`].
     #[must_use]
     pub fn problem(&self, field: impl Into<String>, what: impl Into<String>) -> Problem {

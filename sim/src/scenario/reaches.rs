@@ -1,16 +1,11 @@
 //! The cases that a scenario exists for (`expect.reaches`).
-//!
-//! Callers can write an [`Expect`] as a literal, so it gains no field. The names are kept in [`Expect::mutants`], under
-//! a key that no planted bug has. Only this module knows that.
 
 use quorate_core::knob::Knob;
 
 use super::{Difference, Expect};
-use crate::check::case::Case;
+use crate::check::case::cases;
 use crate::check::trigger::{Exception, Triggers};
 use crate::judge::protocol::protocol_rules;
-
-const KEY: &str = "reaches";
 
 /// The rules of version 0.3.0 that no longer exist. A file may still name them, and no run misses them.
 const RETIRED: &str = "\
@@ -21,11 +16,6 @@ const RETIRED: &str = "\
     silent-election-link bad-election-link hang-up election-timer election-only-as-required quorum-auth-start \
     quorum-auth-token quorum-auth-verdict quorum-auth-refusal hold-ends contact-deadline contact-is-confirmed \
     echo-has-clock";
-
-/// Returns the name and the description of each case.
-pub fn cases() -> impl Iterator<Item = (&'static str, &'static str)> {
-    Case::ALL.iter().map(|case| (case.name(), case.text()))
-}
 
 /// Returns each name that a run counts, with what it stands for.
 pub(super) fn counters() -> impl Iterator<Item = (&'static str, &'static str)> {
@@ -40,19 +30,17 @@ impl Expect {
     /// Returns the names of the cases, rules, knobs and exceptions that the run must reach.
     #[must_use]
     pub fn reaches(&self) -> &[String] {
-        self.mutants.get(KEY).map_or(&[], Vec::as_slice)
+        &self.reaches
     }
 
     /// Replaces [`Expect::reaches`].
     pub fn set_reaches(&mut self, names: impl IntoIterator<Item = String>) {
-        let names: Vec<String> = names.into_iter().collect();
-        self.mutants.remove(KEY);
-        self.mutants.extend((!names.is_empty()).then(|| (KEY.to_owned(), names)));
+        self.reaches = names.into_iter().collect();
     }
 
     /// Returns the ids of the planted bugs that the run must detect.
     pub fn planted_bugs(&self) -> impl Iterator<Item = &str> {
-        self.mutants.keys().map(String::as_str).filter(|id| *id != KEY)
+        self.mutants.keys().map(String::as_str)
     }
 
     /// Returns a difference for each name in [`Expect::reaches`] that [`crate::run_counted`] has not counted.
@@ -62,7 +50,7 @@ impl Expect {
         let missed = self.reaches().iter().enumerate().filter(|(_, name)| reached().all(|other| other != *name));
         let describe = |(i, name): (usize, &String)| {
             let text = counters().find(|(known, _)| known == name).map_or("an unknown name", |(_, text)| text);
-            Difference { field: format!("expect.{KEY}[{i}]"), what: format!("the run missed {name} ({text})") }
+            Difference { field: format!("expect.reaches[{i}]"), what: format!("the run missed {name} ({text})") }
         };
         missed.map(describe).collect()
     }

@@ -19,6 +19,8 @@ pub struct Corpus {
     pub version: Version,
     /// The seeds, ascending and distinct.
     pub seeds: Vec<u64>,
+    /// Says so if the seeds were chosen with an older generator.
+    pub note: Option<String>,
 }
 
 impl Corpus {
@@ -45,7 +47,7 @@ impl Corpus {
         if seeds.is_empty() {
             return Err(format!("{file}: there are no seeds"));
         }
-        Ok(Self { version, seeds: seeds.into_iter().collect() })
+        Ok(Self { version, seeds: seeds.into_iter().collect(), note: None })
     }
 }
 
@@ -94,6 +96,12 @@ impl CorpusBuilder {
         self.runs.insert(seed, (cost.max(1), numbers));
     }
 
+    /// Chooses the corpus.
+    #[must_use]
+    pub fn corpus(&self) -> Corpus {
+        self.build(Version::V3)
+    }
+
     /// Chooses seeds that together reach every goal: again and again, the one with the most new goals per cost. The
     /// result does not depend on the order in which the runs were added.
     #[must_use]
@@ -114,7 +122,7 @@ impl CorpusBuilder {
             }
         }
         seeds.sort_unstable();
-        Corpus { version, seeds }
+        Corpus { version, seeds, note: None }
     }
 }
 

@@ -79,6 +79,13 @@ impl fmt::Display for Version {
 }
 
 impl RunSpec {
+    /// Returns the fault generators that `faults.swarm` adds.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn swarm(&self) -> Vec<Generator> {
+        swarm(self)
+    }
+
     /// Returns the run of `seed`, which is that of `quorate sim run`.
     #[must_use]
     pub fn from_seed(seed: u64) -> Self {
