@@ -41,16 +41,13 @@ kerberos_headers() {
     fi
 }
 
-# Fails unless the programs $1 and $2 do the same in the runs of each generator.
+# Fails unless the programs $1 and $2 do the same in the runs of 300 seeds.
 same_digests() {
-    local first=$1 second=$2 run dir
+    local dir
     dir=$(mktemp -d)
-    for run in 3:0..200 2:0..50 1:7000000..7000030; do
-        local seeds=(--generator "${run%:*}" --seeds "${run#*:}" --jobs 2)
-        "$first" sim fuzz "${seeds[@]}" --digests "$dir/first"
-        "$second" sim fuzz "${seeds[@]}" --digests "$dir/second"
-        diff "$dir/first" "$dir/second"
-    done
+    "$1" sim fuzz --seeds 0..300 --jobs 2 --digests "$dir/first"
+    "$2" sim fuzz --seeds 0..300 --jobs 2 --digests "$dir/second"
+    diff "$dir/first" "$dir/second"
     rm -r "$dir"
 }
 

@@ -88,7 +88,7 @@ const MODULES: &[(&str, Layers)] = &[
             "args recording twins",
             "seed_run",
             "bench conclusion",
-            "campaign exhaust reach report source",
+            "campaign corpus reach report source",
             "authoring ci findings freeze picture resume",
             "attach minimise mutants shown",
             "fuzz scenario_run",

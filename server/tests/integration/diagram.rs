@@ -31,7 +31,7 @@ fn diagram_is_self_contained() {
     let dir = TempDir::new("run");
     let file = dir.join("seven.html");
     let name = file.display().to_string();
-    let run = |options: &[&str]| run_sim(&[&["run", "--seed", "7", "--generator", "1"], options].concat());
+    let run = |options: &[&str]| run_sim(&[&["run", "--seed", "7"], options].concat());
     let out = run(&["--json", "--html", &name]);
     assert_eq!(out.status.code(), Some(0), "{out:?}");
     let line: Value = serde_json::from_slice(&out.stdout).expect("a line of JSON");
@@ -43,7 +43,7 @@ fn diagram_is_self_contained() {
         about["servers"].as_array().expect("lanes").iter().filter_map(|s| s["name"].as_str()).collect();
     assert_eq!(servers, ["s1", "s2", "s3", "s4", "s5"]);
     assert!(facts["facts"].as_array().is_some_and(|f| f.len() > 10_000));
-    assert_eq!(about["command"], "quorate sim run --seed 7 --generator 1");
+    assert_eq!(about["command"], "quorate sim run --seed 7");
     // The embedded scenario lists the same faults, and still replays after some of them are removed.
     let ids = |list: &Value, key: &str| -> Vec<u64> {
         list.as_array().expect("faults").iter().filter_map(|f| f.pointer(key).and_then(Value::as_u64)).collect()
@@ -87,7 +87,7 @@ fn unwritable_output_is_reported() {
 }
 
 #[cfg(feature = "mutants")]
-const FAILING_SEED: &[&str] = &["fuzz", "--generator", "1", "--seeds", "1000000..1000001", "--mutant", "K01"];
+const FAILING_SEED: &[&str] = &["fuzz", "--seeds", "1000000..1000001", "--mutant", "K01"];
 
 #[cfg(feature = "mutants")]
 #[test]

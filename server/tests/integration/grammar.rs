@@ -44,10 +44,7 @@ log d --since 2026-11-21~02:38:55,9 | log d --since @1795228735.9 | since: Some(
 log d --since 2026-1-5T2:3 | log d --since 2026-01-05~02:03~UTC | since: Some(1767578580000)
 log d --since 2026-11-21Z | log d --since 2026-11-21 | since: Some(1795219200000)
 log d --since 9999-12-31 | log d --since 9999-12-31T00:00Z | since: Some(253402214400000)
-sim run --seed 7 | sim run 7 | seed: 7,
-sim run --generator 1 --seed abcdef0 | sim run abcdef0 --generator 1 | seed: 448585456,
 sim fuzz --for 90 | sim fuzz --for 1m30s | duration: Some(90s)
-sim exhaust --budget 8760h | sim exhaust --budget 365d | budget: Some(31536000s)
 sim minimise 7 --budget 1440m | sim minimise 7 --budget 1d | budget: 86400s
 sim mutants --budget 90 | sim mutants --budget 1.5m | budget: 90s
 bench --seconds 600 | bench --seconds 10m | seconds: 600

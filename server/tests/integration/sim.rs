@@ -19,7 +19,7 @@ fn a_seed_gives_the_same_line_twice() {
     assert_eq!(line["seed"], 7);
     assert_eq!(line["verdict"], "pass");
     assert!(line["digest"].as_str().is_some_and(|d| d.starts_with("0x")), "{line}");
-    assert!(line["commits"].as_u64().is_some_and(|n| n >= 10) && line["generator"] == 3, "{line}");
+    assert!(line["commits"].as_u64().is_some_and(|n| n >= 10), "{line}");
     for key in ["leader_changes", "faults_effective", "messages", "client_messages", "end_ms"] {
         assert!(line[key].is_u64(), "{key} of {line}");
     }
@@ -48,9 +48,7 @@ fn usage_errors_exit_with_2() {
         &["run"][..],
         &["run", "--seed", "x"],
         &["fuzz", "--seeds", "5..5"],
-        &["run", "--seed", "1", "--generator", "4"],
         &["fuzz", "--corpus", &bad_name],
-        &["freeze", &bad_name, "--generator", "1", "-o", &bad_name],
         &["replay", "/nowhere/x.json"],
         &["run", "--seed", "1", "--mutant", "K99"],
     ] {
@@ -93,56 +91,6 @@ fn a_frozen_seed_has_its_digest() {
     assert_error(&run_sim(&["minimise", &file]), 2, "does not fail");
 }
 
-#[test]
-fn exhaustive_search_is_independent_of_thread_count() {
-    let search = |jobs: &str| {
-        let out =
-            sim_succeeds(&["exhaust", "--writes", "1", "--crashes", "1", "--servers", "2", "--jobs", jobs, "--json"]);
-        lines(&out)
-    };
-    let (one, two) = (search("1"), search("2"));
-    assert_eq!(one.len(), 2, "expected one search without a crash and one with a crash");
-    for (a, b) in one.iter().zip(&two) {
-        assert!(a["complete"] == true && a["covered"] == 1.0 && a["states"].as_u64() >= Some(10), "{a}");
-        for key in ["servers", "writes", "crashes", "complete", "covered", "states", "choices", "ends"] {
-            assert_eq!(a[key], b[key], "{key}");
-        }
-    }
-}
-
-#[test]
-fn a_list_of_choices_is_replayed() {
-    let dir = TempDir::new("choices");
-    let file = dir.join("list.json");
-    let name = file.display().to_string();
-    let write = |choices: &str, breaks: &str| {
-        let bounds = r#"{"servers": 3, "writes": 1, "crashes": 0, "cuts": 0, "lapses": 0}"#;
-        let text = format!(r#"{{"schema": "quorate-choices-1", "bounds": {bounds}, "choices": [{choices}]{breaks}}}"#);
-        std::fs::write(&file, text).expect("writable");
-    };
-    write(r#""write s3", "deliver s3 s1", "disk s1 log""#, "");
-    let out = sim_succeeds(&["replay", &name, "--json"]);
-    assert!(lines(&out)[0]["as_expected"] == true && lines(&out)[0]["choices"] == 3, "{out:?}");
-    write(r#""write s3""#, r#", "breaks": "Z5""#);
-    let out = run_sim(&["replay", &name, "--json"]);
-    assert!(lines(&out)[0]["as_expected"] == false && out.status.code() == Some(7), "{out:?}");
-    let out = run_sim(&["replay", &name]);
-    let text = String::from_utf8_lossy(&out.stdout).into_owned();
-    assert!(text.contains(&format!("not as expected: {name}:1:")) && text.contains("breaks: expected Z5"), "{text}");
-    let drawn = run_sim(&["replay", &name, "--html", &dir.file("list.html")]);
-    assert_eq!(drawn.status.code(), Some(2), "a list of choices has no diagram: {drawn:?}");
-    for (choices, expected) in [
-        (r#""write s1""#, ":1:122: choices[0]: write s1 is not possible in this state"),
-        (r#""fly s1""#, "choices[0]: "),
-    ] {
-        write(choices, "");
-        let out = run_sim(&["replay", &name]);
-        assert_eq!(out.status.code(), Some(2), "{out:?}");
-        let text = String::from_utf8_lossy(&out.stderr).into_owned();
-        assert!(text.contains(&name) && text.contains(expected), "{text}");
-    }
-}
-
 /// Otherwise a report truncated by a full disk would be mistaken for a complete one.
 #[test]
 #[cfg(target_os = "linux")]
@@ -154,10 +102,14 @@ fn failed_write_to_stdout_is_an_error() {
 
 #[test]
 fn a_campaign_summary_of_an_earlier_release_is_read() {
+    let sample = |release| format!("{}/tests/vectors/releases/{release}/campaign.json", env!("CARGO_MANIFEST_DIR"));
     for release in ["0.2.0", "0.3.0", "0.4.0"] {
-        let sample = format!("{}/tests/vectors/releases/{release}/campaign.json", env!("CARGO_MANIFEST_DIR"));
-        assert_eq!(lines(&sim_succeeds(&["merge", &sample, "--json"]))[0]["runs"], 2, "{release}");
+        assert_eq!(lines(&sim_succeeds(&["merge", &sample(release), "--json"]))[0]["runs"], 2, "{release}");
     }
+    let dir = TempDir::new("mixed");
+    let new = dir.file("new.json");
+    sim_succeeds(&["fuzz", "--seeds", "2..3", "--report", &new]);
+    assert_error(&run_sim(&["merge", &sample("0.4.0"), &new]), 2, "settings.version differs");
 }
 
 #[test]
@@ -184,22 +136,17 @@ fn shards_merge_to_the_campaign() {
 }
 
 #[test]
-fn a_campaign_names_its_generator_and_what_it_never_triggered() {
-    let dir = TempDir::new("generators");
-    let (new, old, page) = (dir.file("new.json"), dir.file("old.json"), dir.file("page.html"));
+fn a_campaign_names_what_it_never_triggered() {
+    let dir = TempDir::new("never");
+    let (new, page) = (dir.file("new.json"), dir.file("page.html"));
     let out = run_sim(&["fuzz", "--seeds", "0..1", "--json", "--coverage", "--report", &new, "--html-report", &page]);
     let summary = lines(&out).pop().expect("a summary");
-    assert_eq!(summary["generator"], 3);
     assert_eq!(summary["kinds"].as_object().map(|kinds| kinds.values().collect::<Vec<_>>()), Some(vec![&1.into()]));
     let rules = summary["rules"].as_object().expect("counts");
     assert_eq!(rules.len(), quorate_sim::protocol_rules().count(), "two rules have the same name");
     let texts = [String::from_utf8_lossy(&out.stderr).into_owned(), std::fs::read_to_string(&page).expect("written")];
     let (never, _) = rules.iter().find(|(_, count)| **count == 0).expect("one run cannot trigger every rule");
     assert!(texts.iter().all(|text| text.contains(never)) && rules.values().any(|count| *count != 0), "{texts:?}");
-
-    let out = run_sim(&["fuzz", "--seeds", "1..2", "--json", "--report", &old, "--generator", "1"]);
-    assert!(lines(&out).iter().all(|line| line["generator"] == 1), "{out:?}");
-    assert_error(&run_sim(&["merge", &new, &old]), 2, "its seeds are of generator 1");
 }
 
 #[test]
@@ -216,7 +163,9 @@ fn a_corpus_reaches_what_its_campaign_reached() {
     assert_eq!(reached(&["--corpus", &corpus]), campaign);
 
     let kept = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/releases/generator-2/corpus.txt");
-    let summary = lines(&run_sim(&["fuzz", "--corpus", kept, "--json"])).pop().expect("a summary");
+    let out = run_sim(&["fuzz", "--corpus", kept, "--json"]);
+    assert_error(&out, 0, "corpus.txt:2: an earlier version chose these seeds");
+    let summary = lines(&out).pop().expect("a summary");
     assert_eq!(summary["seeds"], serde_json::json!([{"from": 3, "to": 5}, {"from": 9, "to": 10}]));
     assert_eq!(run_sim(&["fuzz", "--corpus", kept, "--seeds", "0..2"]).status.code(), Some(2));
 }
@@ -228,16 +177,10 @@ fn a_campaign_runs_seeds_twice_and_writes_digests() {
     let out = sim_succeeds(&["fuzz", "--seeds", "5..8", "--jobs", "2", "--twice", "--digests", &file]);
     assert!(String::from_utf8_lossy(&out.stdout).contains(", 0 nondeterministic"), "{out:?}");
     let text = std::fs::read_to_string(&file).expect("written");
-    let listed = text.strip_prefix("# generator 3\n").expect("the file names its generator");
-    let digests: Vec<(&str, &str)> = listed.lines().filter_map(|l| l.split_once(' ')).collect();
+    let digests: Vec<(&str, &str)> = text.lines().filter_map(|l| l.split_once(' ')).collect();
     assert_eq!(digests.iter().map(|(seed, _)| *seed).collect::<Vec<_>>(), ["5", "6", "7"]);
     let line = &lines(&run_sim(&["run", "--seed", "6", "--json"]))[0];
     assert_eq!(line["digest"], digests[1].1);
-    let report = dir.file("report");
-    let typed = ["fuzz", "--seeds", "5..8", "--connections", "both", "--digests", &file, "--report", &report];
-    assert_error(&run_sim(&typed), 0, "note: --connections has no effect");
-    assert_eq!(std::fs::read_to_string(&file).expect("written"), text, "--connections must not change the run digests");
-    assert!(std::fs::read_to_string(&report).expect("written").contains(r#""connections":"both""#));
 }
 
 #[test]
@@ -415,14 +358,9 @@ fn parse_errors_include_line_and_column() {
         let out = run_sim(&["replay", &file.display().to_string()]);
         (out.status.code(), String::from_utf8_lossy(&out.stderr).into_owned())
     };
-    let cases: [(&[u8], &str); 5] = [
+    let cases: [(&[u8], &str); 3] = [
         (b"{\n \"\xfe\"}", "x.json:2:3: invalid UTF-8 (byte 0xfe)"),
         (b"{\"schema\": \"quorate-scenario/1\",\n \"name\": \"x\"}", "x.json:1:1: expect: required field is missing"),
-        (
-            b"{\"schema\": \"quorate-choices-1\",\n \"bounds\": {\"servers\": 77, \"writes\": 1, \"crashes\": 0, \"cuts\": 0, \"lapses\": 0}, \"choices\": []}",
-            "x.json:2:24: bounds.servers: must be between 1 and 9, but is 77",
-        ),
-        (b"{\"schema\": \"quorate-choices-1\",\n \"choices\": []}", "x.json:1:1: bounds: required field is missing"),
         (
             b"{\"schema\": \"quorate-scenario/1\", \"name\": \"x\",\n \"build\": {\"mutant\": \"K99\"}, \"expect\": {\"verdict\": \"pass\"}}",
             "x.json:2:22: build.mutant: unknown planted bug",
@@ -432,9 +370,6 @@ fn parse_errors_include_line_and_column() {
         let (code, text) = replay(bytes);
         assert!(code == Some(2) && text.contains(expected), "{expected}: {text}");
     }
-    // A scenario that merely mentions the choices schema is still read as a scenario.
-    let file = write_short_scenario(&dir, r#""note": "not in quorate-choices-1","#, r#""verdict": "pass""#);
-    sim_succeeds(&["replay", &file]);
 }
 
 #[test]
@@ -444,7 +379,6 @@ fn options_without_effect_are_refused() {
     std::fs::write(&recording, [quorate_recording::MAGIC.as_slice(), &[0; 64]].concat()).expect("writable");
     let out = run_sim(&["replay", &recording.display().to_string(), "--mutant", "B01"]);
     assert_error(&out, 2, "--mutant applies only to simulated runs");
-    assert_eq!(run_sim(&["exhaust", "--connections", "typed"]).status.code(), Some(2));
 }
 
 #[test]
@@ -466,7 +400,6 @@ fn output_directories_are_created_up_front() {
         &["fuzz", "--seeds", "0..100000000", "--digests", &unwritable],
         &["fuzz", "--seeds", "0..100000000", "--reach", &unwritable],
         &["fuzz", "--seeds", "0..100000000", "--out", &unwritable],
-        &["exhaust", "--out", &unwritable],
         &["run", "--seed", "5", "--html", &unwritable],
         &["run", "--seed", "5", "--save", &unwritable],
         &["replay", &frozen, "--html", &unwritable],

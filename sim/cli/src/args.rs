@@ -2,37 +2,22 @@
 
 mod authoring;
 mod help;
-mod seeds;
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::{Args, Subcommand, ValueEnum};
-use quorate_support::{args_from, duration};
+use clap::{Args, Subcommand};
+use quorate_support::duration;
 use serde::{Deserialize, Serialize};
 
-pub use authoring::{Convert, New, Renew, Schema};
-pub use seeds::SeedOptions;
+pub use authoring::{Convert, New, Renew};
 
 /// The default seeds of `sim mutants`. They are far from the seeds that developers and tests fuzz, and fixed so that
 /// results are reproducible.
 const DEFAULT_SEEDS: &str = "1000000..2000000";
 const DEFAULT_BUDGET: Duration = Duration::from_secs(600);
 const DEFAULT_TRIALS: u64 = 200;
-
-/// The values of `--connections`, which has no effect.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Connections {
-    /// Servers receive bytes and decode them
-    #[default]
-    Encoded,
-    /// Has no effect
-    Typed,
-    /// Has no effect
-    Both,
-}
 
 /// A half-open range of seeds.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
@@ -65,9 +50,11 @@ impl Shard {
 }
 
 /// The arguments of `quorate sim`.
-#[derive(Debug)]
+#[derive(Debug, Args)]
+#[command(after_help = help::EXAMPLES)]
 pub struct Sim {
     /// The subcommand to run.
+    #[command(subcommand)]
     pub command: SimCommand,
 }
 
@@ -75,59 +62,44 @@ pub struct Sim {
 #[derive(Debug, Subcommand)]
 pub enum SimCommand {
     /// Run one seed
-    #[command(after_help = help::TRACE_HELP, arg = seeds::generator())]
+    #[command(after_help = help::TRACE_HELP)]
     Run(Run),
     /// Replay scenario files, directories of them, or a server recording, and compare with the expected results
-    #[command(after_help = help::REPLAY_HELP, arg = seeds::zookeeper())]
+    #[command(after_help = help::REPLAY_HELP)]
     Replay(Replay),
     /// Write a commented example of a scenario file
     New(New),
     /// Print the JSON Schema of scenario files, for editors and validators
-    Schema(Schema),
+    #[command(after_help = help::SCHEMA_HELP)]
+    Schema,
     /// Convert scenario files from schema 1 to schema 2
     Convert(Convert),
     /// Turn a seed or scenario into a self-contained scenario with every fault and operation listed
-    #[command(after_help = help::FREEZE_HELP, arg = seeds::generator())]
+    #[command(after_help = help::FREEZE_HELP)]
     Freeze(Freeze),
     /// Reduce a failing seed or scenario to a small scenario that fails in the same way
-    #[command(after_help = help::MINIMISE_HELP, arg = seeds::generator())]
+    #[command(after_help = help::MINIMISE_HELP)]
     Minimise(Minimise),
     /// Run many seeds on several threads, or one scenario file under many seeds
-    #[command(after_help = help::FUZZ_HELP, args = seeds::of_fuzz())]
+    #[command(after_help = help::FUZZ_HELP)]
     Fuzz(Fuzz),
     /// Run your application against simulated servers, through lines of JSON on standard input and output
     #[command(after_help = help::ATTACH_HELP)]
     Attach,
     /// Merge the reports of a campaign's shards
-    #[command(after_help = help::MERGE_HELP, arg = seeds::coverage())]
+    #[command(after_help = help::MERGE_HELP)]
     Merge(Merge),
     /// Enable each planted bug in turn and check that some seed detects it
     Mutants(Mutants),
     /// Renew the scenario files, the corpus and the table of planted bugs after a change of the protocol
     Renew(Renew),
-    /// Explore every order of events in a small ensemble, within given bounds
-    #[command(after_help = help::EXHAUST_HELP)]
-    Exhaust(Exhaust),
     /// Measure the simulator's speed and scalability
     Bench(SimBench),
-    /// One of the other commands, with options that its struct lacks.
-    #[command(skip)]
-    WithSeedOptions(Box<Self>, SeedOptions),
 }
 
 /// The arguments of `quorate sim run`.
-#[derive(Debug)]
-#[allow(missing_docs, reason = "the help of the options describes the fields")]
+#[derive(Debug, Args)]
 pub struct Run {
-    pub seed: u64,
-    pub common: Common,
-    pub shown: TraceOptions,
-    pub reach: bool,
-    pub save: Option<PathBuf>,
-}
-
-#[derive(Args)]
-struct RunOptions {
     /// Seed to run: a decimal or hexadecimal (0x…) number, or a commit hash
     #[arg(value_name = "SEED", value_parser = seed_or_commit, required_unless_present = "seed")]
     operand: Option<u64>,
@@ -135,20 +107,22 @@ struct RunOptions {
     #[arg(long, value_parser = seed_or_commit, conflicts_with = "operand")]
     seed: Option<u64>,
     #[command(flatten)]
-    common: Common,
+    pub(crate) common: Common,
     #[command(flatten)]
-    shown: TraceOptions,
+    pub(crate) shown: TraceOptions,
     /// Report state coverage: the number of distinct (role, phase, log, faults, event) combinations reached
     #[arg(long)]
-    reach: bool,
+    pub(crate) reach: bool,
     /// Write the scenario file even if the run passes
     #[arg(long, value_name = "FILE")]
-    save: Option<PathBuf>,
+    pub(crate) save: Option<PathBuf>,
 }
 
-args_from!(Run, RunOptions, |RunOptions { operand, seed, common, shown, reach, save }| {
-    Ok(Run { seed: operand.or(seed).ok_or("expected a seed")?, common, shown, reach, save })
-});
+impl Run {
+    pub(crate) fn seed(&self) -> u64 {
+        self.operand.or(self.seed).expect("clap requires one of them")
+    }
+}
 
 /// The trace and diagram options of `run` and `replay`.
 #[derive(Debug, Args)]
@@ -180,9 +154,6 @@ pub struct SimBench {
     /// Print the result as a JSON object
     #[arg(long)]
     pub json: bool,
-    /// Has no effect
-    #[arg(long)]
-    pub typed: bool,
     /// Exit with 1 if a threshold is missed; the thresholds assume the build made by `.ci/release`
     #[arg(long)]
     pub check: bool,
@@ -197,9 +168,6 @@ pub struct Common {
     /// Enable this planted bug (requires a build with `--features mutants`)
     #[arg(long, value_name = "ID")]
     pub mutant: Option<String>,
-    /// Has no effect; use `fuzz --twice` to check determinism
-    #[arg(long, value_enum, default_value_t)]
-    pub connections: Connections,
     /// Directory for the scenario files of failing seeds
     #[arg(long, value_name = "DIR", default_value = ".")]
     pub out: PathBuf,
@@ -226,6 +194,9 @@ pub struct Replay {
     /// Print the result as a JSON object
     #[arg(long)]
     pub json: bool,
+    /// Repeat each run on a model of ZooKeeper, and show what it costs clients on both
+    #[arg(long)]
+    pub zookeeper: bool,
     /// The trace and diagram options.
     #[command(flatten)]
     pub shown: TraceOptions,
@@ -308,7 +279,7 @@ pub struct Fuzz {
     #[arg(long = "for", value_name = "DURATION", value_parser = time_limit)]
     pub duration: Option<Duration>,
     /// First seed to run without --seeds: a number or a commit hash; derived from the current time by default
-    #[arg(long, alias = "seed", value_name = "SEED", value_parser = base, conflicts_with = "seeds")]
+    #[arg(long, value_name = "SEED", value_parser = base, conflicts_with = "seeds")]
     pub base: Option<u64>,
     /// Run this many seeds, starting at --base
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..), conflicts_with = "seeds")]
@@ -316,6 +287,25 @@ pub struct Fuzz {
     /// Split --seeds, or --base with --runs, into N equal parts and run only part I, counting from 0
     #[arg(long, value_name = "I/N", value_parser = shard)]
     pub shard: Option<Shard>,
+    /// Run only the seeds of this kind
+    #[arg(long, value_parser = ["safety", "convergence", "service", "production"],
+        conflicts_with_all = ["file", "corpus", "shard"])]
+    pub kind: Option<String>,
+    /// Run the seeds that this file lists
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["file", "seeds", "base", "runs", "shard"])]
+    pub corpus: Option<PathBuf>,
+    /// Write a short list of seeds that reach every rule, knob, invariant and state reached
+    #[arg(long, value_name = "FILE", conflicts_with = "file")]
+    pub write_corpus: Option<PathBuf>,
+    /// Keep the summary in this file while running, and continue the campaign if the file exists
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["corpus", "write_corpus", "digests", "reach"])]
+    pub resume: Option<PathBuf>,
+    /// Repeat each run on a model of ZooKeeper, and show what it costs clients on both
+    #[arg(long)]
+    pub zookeeper: bool,
+    /// Also show the activity of the runs, their faults, and the rules, knobs and exceptions never triggered
+    #[arg(long)]
+    pub coverage: bool,
     /// Run each seed twice and compare the run digests
     #[arg(long)]
     pub twice: bool,
@@ -325,7 +315,7 @@ pub struct Fuzz {
     /// Write the summary to this file as JSON
     #[arg(long, value_name = "FILE")]
     pub report: Option<PathBuf>,
-    /// Write the generator's version and one `SEED DIGEST` line per seed to this file, sorted by seed
+    /// Write one `SEED DIGEST` line per seed to this file, sorted by seed
     #[arg(long, value_name = "FILE")]
     pub digests: Option<PathBuf>,
     /// Write state coverage to this file: one line per state reached, rarest first
@@ -355,51 +345,15 @@ pub struct Fuzz {
     pub reports: Reports,
 }
 
-/// The arguments of `quorate sim exhaust`.
-#[derive(Debug, Args)]
-pub struct Exhaust {
-    /// Number of servers, all of them voters
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=9))]
-    pub servers: u32,
-    /// Include one reconfiguration, with one character per server: v voter, o observer, - not a member; the last server
-    /// leads if it is a voter
-    #[arg(long, value_name = "BEFORE:AFTER", conflicts_with = "servers", allow_hyphen_values = true)]
-    pub reconfig: Option<quorate_sim::exhaust::MembershipChange>,
-    /// Number of client writes
-    #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u32).range(0..=99))]
-    pub writes: u32,
-    /// Maximum number of power losses
-    #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u32).range(0..=99))]
-    pub crashes: u32,
-    /// Maximum number of broken connections between a running leader and a running learner
-    #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u32).range(0..=99))]
-    pub cuts: u32,
-    /// Maximum number of times that the clock jumps to the next timeout while a message or fsync is still in flight
-    #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u32).range(0..=99))]
-    pub lapses: u32,
-    /// Time limit, such as 90s, 10m or 2h; by default the search runs to completion
-    #[arg(long, value_name = "DURATION", value_parser = time_limit)]
-    pub budget: Option<Duration>,
-    /// Number of worker threads
-    #[arg(long, short, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1024))]
-    pub jobs: u16,
-    /// Print one JSON object for each number of crashes
-    #[arg(long)]
-    pub json: bool,
-    /// Enable this planted bug (requires a build with `--features mutants`)
-    #[arg(long, value_name = "ID")]
-    pub mutant: Option<String>,
-    /// Directory for the file that lists the choices leading to a violation
-    #[arg(long, value_name = "DIR", default_value = ".")]
-    pub out: PathBuf,
-}
-
 /// The arguments of `quorate sim merge`.
 #[derive(Debug, Args)]
 pub struct Merge {
     /// Reports written by `quorate sim fuzz`
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
+    /// Also show the activity of the runs, their faults, and the rules, knobs and exceptions never triggered
+    #[arg(long)]
+    pub coverage: bool,
     /// Print the summary as JSON
     #[arg(long)]
     pub json: bool,
@@ -484,7 +438,7 @@ pub fn seed_or_commit(text: &str) -> Result<u64, String> {
     let is_hash = (COMMIT_DIGITS..=64).contains(&text.len())
         && text.bytes().all(|b| b.is_ascii_hexdigit())
         && (is_full || !text.bytes().all(|b| b.is_ascii_digit()));
-    // The leading 1 keeps the seed above the low ranges, in which generator 1 has fewer features.
+    // The leading 1 keeps the seed apart from the low ranges, which people run by hand.
     let number = if is_hash { seed(&format!("0x1{}", &text[..COMMIT_DIGITS])) } else { seed(text) };
     number.map_err(|e| format!("{e}, or a commit hash of {COMMIT_DIGITS} to 64 hexadecimal digits"))
 }

@@ -7,7 +7,7 @@ use quorate_sim::scenario::{self, Scenario};
 use quorate_support::exit::SimExit;
 use quorate_support::output::{print, usage};
 
-use crate::args::{Convert, New, Schema};
+use crate::args::{Convert, New};
 use crate::report::replace;
 use crate::source;
 
@@ -37,7 +37,7 @@ pub fn new(options: &New) -> SimExit {
 
 /// Runs `quorate sim schema`.
 #[must_use]
-pub fn schema(_options: &Schema) -> SimExit {
+pub fn schema() -> SimExit {
     print(&scenario::json_schema());
     SimExit::Clean
 }

@@ -1,31 +1,31 @@
 //! The totals of a fuzzing campaign, and the thresholds that detect a campaign with too little activity.
 
-mod coverage;
 mod service;
 pub(crate) mod stored;
 mod text;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_sim::RunSpec;
+use quorate_core::knob::Knob;
+use quorate_sim::internal::ByFault;
+use quorate_sim::trigger::{Exception, TriggerKind};
 use quorate_support::exit::SimExit;
 use quorate_support::text::count;
 use quorate_support::version;
 use serde::{Deserialize, Serialize};
 
-use crate::args::Connections;
 pub use crate::args::{Shard, Span};
 use crate::conclusion::{Conclusion, beyond_fault_model};
 use crate::seed_run::{PARTLY_CHECKED, RunResult, UNEXPECTED};
-pub(crate) use coverage::{Coverage, fault_label};
+use crate::twins::Totals;
 pub use service::{OUTAGE_BOUNDS_MS, Service};
+pub(crate) use text::fault_label;
 
 /// The schema version of the summary's JSON. Increment it for any change that could break a reader.
-pub const SCHEMA: u32 = 1;
+pub const SCHEMA: u32 = 2;
 
-/// The number of commits that a run needs to count as productive. The runs of generator 1 are much longer.
+/// The number of commits that a run needs to count as productive.
 const MIN_COMMITS: u64 = 5;
-const MIN_COMMITS_OF_GENERATOR_1: u64 = 100;
 /// The minimum share of productive runs in a campaign, per thousand.
 const RUNS_PERMILLE: u64 = 950;
 /// The minimum mean number of leader changes per run.
@@ -138,6 +138,22 @@ impl Failure {
     }
 }
 
+/// An entry of a file's `faults` that has had no effect in any run.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct IdleStep {
+    /// The ids of the entry's repeats.
+    ids: Vec<u32>,
+    text: String,
+}
+
+type Counts = BTreeMap<String, u64>;
+
+fn add_count(counts: &mut Counts, name: &str, count: u64) {
+    let sum = counts.entry(name.to_owned()).or_default();
+    *sum = sum.saturating_add(count);
+}
+
 /// The options of a campaign. All shards of one campaign must have the same settings.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -146,9 +162,6 @@ pub struct Settings {
     pub version: String,
     /// The id of the enabled planted bug, if any.
     pub mutant: Option<String>,
-    /// How the servers exchanged messages.
-    #[serde(default)]
-    pub connections: Connections,
     /// Whether each seed ran twice.
     pub twice: bool,
     /// Whether the activity thresholds are enforced.
@@ -177,6 +190,7 @@ pub enum Ended {
 
 /// The totals of a campaign. `quorate sim fuzz --help` describes the JSON form.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct Summary {
     /// Always `campaign`. The per-seed JSON lines have no `kind` key, so it identifies the summary.
     pub kind: String,
@@ -216,7 +230,7 @@ pub struct Summary {
     /// The number of runs that violated no invariant, but did not meet the expectations of the scenario file.
     #[serde(default)]
     pub unexpected: u64,
-    /// The number of runs that reached 5 commits (100 with generator 1) or were ended by a failure.
+    /// The number of runs that reached 5 commits or were ended by a failure.
     pub worked: u64,
     /// The number of committed transactions.
     pub commits: Amount,
@@ -243,6 +257,25 @@ pub struct Summary {
     /// The outages, writes and expired sessions of all runs.
     #[serde(default)]
     pub service: Service,
+    /// The number of runs of each kind.
+    #[serde(default)]
+    kinds: Counts,
+    /// How often each rule, knob and exception was triggered, including those that never were.
+    #[serde(default)]
+    rules: Counts,
+    #[serde(default)]
+    knobs: Counts,
+    #[serde(default)]
+    exceptions: Counts,
+    /// The comparisons of `--zookeeper`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) twins: Option<Totals>,
+    /// The production runs that differ from their twins.
+    #[serde(default, skip_serializing_if = "ByFault::is_empty")]
+    pub(crate) twins_by_fault: ByFault,
+    /// `None` if the campaign has no file that lists faults.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    idle_steps: Option<Vec<IdleStep>>,
     /// The failed runs, sorted by seed.
     pub failures: Vec<Failure>,
     /// A description of each activity threshold that the campaign missed.
@@ -259,7 +292,22 @@ impl Summary {
     #[must_use]
     pub fn new(mut settings: Settings, shard: Option<Shard>) -> Self {
         settings.version = version::QUORATE.into();
-        Self { kind: "campaign".into(), schema: SCHEMA, settings, shard, ..Self::default() }
+        Self {
+            kind: "campaign".into(),
+            schema: SCHEMA,
+            settings,
+            shard,
+            rules: quorate_sim::protocol_rules().map(|rule| (rule.name.into(), 0)).collect(),
+            knobs: Knob::ALL.iter().map(|knob| (knob.name().into(), 0)).collect(),
+            exceptions: Exception::ALL.iter().map(|exception| (exception.name().into(), 0)).collect(),
+            ..Self::default()
+        }
+    }
+
+    /// Counts these entries of the file's `faults` as idle until they have an effect.
+    pub(crate) fn watch_faults(&mut self, entries: Vec<(Vec<u32>, String)>) {
+        let idle: Vec<_> = entries.into_iter().map(|(ids, text)| IdleStep { ids, text }).collect();
+        self.idle_steps = (!idle.is_empty()).then_some(idle);
     }
 
     /// Checks that the counters are consistent with each other. An error names the invalid field and gives the reason.
@@ -349,8 +397,8 @@ impl Summary {
         (runs > 0).then(|| format!("{runs} of the runs left the fault model, and {PARTLY_CHECKED}"))
     }
 
-    /// Adds a run of `spec` to the totals. `file` is its scenario file, if one was written.
-    pub fn add(&mut self, ran: &RunResult, spec: &RunSpec, file: Option<String>) {
+    /// Adds a run to the totals. `file` is its scenario file, if one was written.
+    pub fn add(&mut self, ran: &RunResult, file: Option<String>) {
         match ran.verdict {
             "violation" => self.violations += 1,
             "liveness-failure" => self.liveness_failures += 1,
@@ -377,8 +425,7 @@ impl Summary {
         self.widened += u64::from(ran.verdict == "pass" && o.is_some_and(|o| o.widened));
         self.outside_fault_model += u64::from(ran.verdict == "pass" && beyond_fault_model(ran).is_some());
         let commits = o.map_or(0, |o| o.commits);
-        let enough = if spec.generator() == 1 { MIN_COMMITS_OF_GENERATOR_1 } else { MIN_COMMITS };
-        self.worked += u64::from(commits >= enough || ran.failed());
+        self.worked += u64::from(commits >= MIN_COMMITS || ran.failed());
         self.commits.add(commits, before);
         self.leader_changes.add(o.map_or(0, |o| o.leader_changes), before);
         self.faults_effective.add(o.map_or(0, |o| o.faults_effective), before);
@@ -389,9 +436,22 @@ impl Summary {
         for (name, err, count) in ran.judged.iter() {
             *self.operations.entry(name.to_owned()).or_default().entry(err).or_default() += count;
         }
-        self.count_faults(ran, spec);
+        self.count_faults(ran);
+        self.count_triggers(ran);
         self.count_invariants(ran);
         self.service.join(&Service::of(ran));
+    }
+
+    fn count_triggers(&mut self, ran: &RunResult) {
+        add_count(&mut self.kinds, ran.spec.kind().name(), 1);
+        for (kind, name, count) in ran.triggers.iter() {
+            match kind {
+                TriggerKind::Rule => add_count(&mut self.rules, name, count),
+                TriggerKind::Knob => add_count(&mut self.knobs, name, count),
+                TriggerKind::Exception => add_count(&mut self.exceptions, name, count),
+                _ => {}
+            }
+        }
     }
 
     fn count_invariants(&mut self, ran: &RunResult) {
@@ -404,7 +464,11 @@ impl Summary {
         }
     }
 
-    fn count_faults(&mut self, ran: &RunResult, spec: &RunSpec) {
+    fn count_faults(&mut self, ran: &RunResult) {
+        if let Some((idle, outcome)) = self.idle_steps.as_mut().zip(ran.outcome.as_ref()) {
+            idle.retain(|step| !step.ids.iter().any(|id| outcome.took.contains(id)));
+        }
+        let spec = &ran.spec;
         let swarm = if spec.faults.swarm { quorate_sim::generate::swarm(spec) } else { Vec::new() };
         for generator in swarm.iter().chain(&spec.faults.generate) {
             let name = generator.schedule.map_or(generator.kind.name(), |schedule| schedule.name());
@@ -418,17 +482,18 @@ impl Summary {
     }
 
     /// Returns a description of each activity threshold that the campaign misses.
-    fn missed_thresholds(&self, coverage: Option<&Coverage>) -> Vec<String> {
+    fn missed_thresholds(&self) -> Vec<String> {
         let mut out = Vec::new();
-        let idle = coverage.and_then(|coverage| coverage.idle_steps.as_ref()).map_or(0, Vec::len);
+        let idle = self.idle_steps.as_ref().map_or(0, Vec::len);
         // Another shard may see the effect, so that is left to the merge.
         if self.settings.floors && idle > 0 && self.finished_runs() >= IDLE_STEP_RUNS && self.shard.is_none() {
             let faults = count(idle as u64, "listed fault");
             out.push(format!("too little activity: {faults} had no effect in any run; --no-floors accepts that"));
         }
         // Every run of one file may lean the same way.
-        let compared = coverage.filter(|_| self.settings.scenario.is_none());
-        out.extend(compared.into_iter().flat_map(|coverage| coverage.by_fault.shortfalls()));
+        if self.settings.scenario.is_none() {
+            out.extend(self.twins_by_fault.shortfalls());
+        }
         if self.runs < FLOOR_RUNS || !self.settings.floors || self.settings.scenario.is_some() {
             return out;
         }
@@ -468,12 +533,8 @@ impl Summary {
 
     /// Completes the summary after the last run: sorts the failures, checks the thresholds and returns the exit code.
     pub fn finish(&mut self) -> SimExit {
-        self.finish_with(None)
-    }
-
-    pub(crate) fn finish_with(&mut self, coverage: Option<&Coverage>) -> SimExit {
         self.failures.sort_by_key(|f| f.seed);
-        self.shortfalls = self.missed_thresholds(coverage);
+        self.shortfalls = self.missed_thresholds();
         let mut exit = SimExit::Clean;
         for (count, how) in [
             (self.unexpected, SimExit::Unexpected),
@@ -502,18 +563,7 @@ impl Summary {
     /// Returns the summary as one line of JSON, including the newline.
     #[must_use]
     pub fn json(&self) -> String {
-        self.json_with(None)
-    }
-
-    pub(crate) fn json_with(&self, coverage: Option<&Coverage>) -> String {
-        #[derive(Serialize)]
-        struct Report<'a> {
-            #[serde(flatten)]
-            totals: &'a Summary,
-            #[serde(flatten)]
-            coverage: Option<&'a Coverage>,
-        }
-        serde_json::to_string(&Report { totals: self, coverage }).unwrap_or_default() + "\n"
+        serde_json::to_string(self).unwrap_or_default() + "\n"
     }
 
     /// Merges another part into this summary. The caller must have checked that both belong to the same campaign.
@@ -561,6 +611,16 @@ impl Summary {
             mine.runs = mine.runs.saturating_add(count.runs);
             mine.violations = mine.violations.saturating_add(count.violations);
         }
+        let mine = [&mut self.kinds, &mut self.rules, &mut self.knobs, &mut self.exceptions];
+        for (mine, theirs) in mine.into_iter().zip([other.kinds, other.rules, other.knobs, other.exceptions]) {
+            theirs.iter().for_each(|(name, count)| add_count(mine, name, *count));
+        }
+        self.twins_by_fault.join(&other.twins_by_fault);
+        other.twins.iter().for_each(|twins| Totals::join(&mut self.twins, twins));
+        self.idle_steps = self.idle_steps.take().zip(other.idle_steps).map(|(mine, theirs)| {
+            let theirs: BTreeSet<_> = theirs.iter().map(|step| &step.ids).collect();
+            mine.into_iter().filter(|step| theirs.contains(&step.ids)).collect()
+        });
         self.failures.extend(other.failures);
         if self.ended == Ended::Complete {
             self.ended = other.ended;

@@ -3,10 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use quorate_sim::report::story::Story;
-use quorate_sim::scenario::{Difference, Figures, Scenario};
+use quorate_sim::scenario::{Difference, Scenario};
 use quorate_sim::spec::Generate;
-use quorate_sim::trigger::Triggers;
-use quorate_sim::{Options, Outcome, RunSpec, Violation};
+use quorate_sim::{Outcome, RunSpec, Violation};
 
 use crate::report;
 use crate::seed_run::{self, RunResult, UNEXPECTED};
@@ -41,13 +40,6 @@ pub fn save_failure(ran: &RunResult, spec: &RunSpec, out: &Path) -> Option<PathB
 /// is enabled, that entry is the expectation.
 #[must_use]
 pub fn differences(scenario: &Scenario, ran: &RunResult) -> Vec<Difference> {
-    // A result has no counters, so the run is repeated for them.
-    let counts = (!scenario.expect.reaches().is_empty()).then(|| seed_run::count(&ran.spec, Options::default()).1);
-    compare(scenario, ran, &counts.unwrap_or_default())
-}
-
-/// Like [`differences`], for a run whose counters are known.
-pub(crate) fn compare(scenario: &Scenario, ran: &RunResult, triggers: &Triggers) -> Vec<Difference> {
     let planted = scenario.spec.mutant.as_deref().zip(ran.outcome.as_ref());
     if let Some(differences) = planted.and_then(|(id, outcome)| scenario.differences_with(id, outcome)) {
         return differences;
@@ -57,7 +49,7 @@ pub(crate) fn compare(scenario: &Scenario, ran: &RunResult, triggers: &Triggers)
             let mut unmet = unmet_expectations(scenario, outcome, &ran.story);
             // An unexpected failure ends the run early, so the cases that it has missed would only distract from it.
             if !ran.failed() || ran.verdict == scenario.expect.verdict {
-                unmet.extend(scenario.expect.unreached(triggers));
+                unmet.extend(scenario.expect.unreached(&ran.triggers));
             }
             unmet
         }
@@ -71,14 +63,8 @@ pub(crate) fn compare(scenario: &Scenario, ran: &RunResult, triggers: &Triggers)
 
 fn unmet_expectations(scenario: &Scenario, outcome: &Outcome, story: &Story) -> Vec<Difference> {
     let mut unmet = scenario.differences(outcome, seed_run::binary());
-    unmet.extend(scenario.expect.unmet_figures(&figures(story)));
+    unmet.extend(scenario.expect.unmet_figures(&story.into()));
     unmet
-}
-
-/// Returns the figures of a story that a scenario can have expectations about.
-#[must_use]
-pub fn figures(story: &Story) -> Figures {
-    story.into()
 }
 
 /// The expectations that describe the run of a file's own seed, so that other seeds need not meet them.

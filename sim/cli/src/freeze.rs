@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use quorate_sim::freeze::freeze;
-use quorate_sim::generate::Version;
 use quorate_sim::scenario::{Expect, Scenario};
 use quorate_support::exit::SimExit;
 use quorate_support::output::print;
@@ -19,7 +18,6 @@ use crate::{report, source};
 struct FreezeJson<'a> {
     file: String,
     seed: u64,
-    generator: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
     mutant: Option<&'a str>,
     verdict: &'a str,
@@ -87,13 +85,8 @@ impl Frozen {
 }
 
 /// Runs `quorate sim freeze`.
-#[must_use]
-pub fn run(options: &Freeze) -> SimExit {
-    run_with(options, None)
-}
-
-pub(crate) fn run_with(options: &Freeze, generator: Option<Version>) -> SimExit {
-    let mut from = match source::generated_or_file(generator, &options.source, options.mutant.as_deref()) {
+pub(crate) fn run(options: &Freeze) -> SimExit {
+    let mut from = match source::seed_or_file(&options.source, options.mutant.as_deref()) {
         Ok(from) => from,
         Err(e) => return usage(&e),
     };
@@ -118,7 +111,6 @@ pub(crate) fn run_with(options: &Freeze, generator: Option<Version>) -> SimExit 
         let line = FreezeJson {
             file: file.to_string(),
             seed: spec.seed,
-            generator: spec.generator(),
             mutant: spec.mutant.as_deref(),
             verdict: frozen.again.verdict,
             invariant: frozen.again.violation.as_ref().map(|v| v.invariant),

@@ -10,8 +10,6 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-use quorate_sim::corpus::{Corpus, CorpusBuilder};
-use quorate_sim::generate::Version;
 use quorate_sim::internal::{Comparison, fault_entries};
 use quorate_sim::scenario::{DETERMINISM, Locator, Scenario};
 use quorate_sim::{Options, RunSpec};
@@ -19,15 +17,16 @@ use quorate_support::exit::SimExit;
 use quorate_support::input::{self, Limit};
 use quorate_support::output;
 use quorate_support::output::print;
-pub use quorate_support::signals::Stop;
+use quorate_support::signals::Stop;
 
-use crate::args::{Fuzz, SeedOptions};
-use crate::campaign::{Coverage, Ended, Failure, ScenarioFile, Settings, Span, Summary};
+use crate::args::Fuzz;
+use crate::campaign::{Ended, Failure, ScenarioFile, Settings, Span, Summary};
 use crate::ci::Results;
+use crate::corpus::{Corpus, CorpusBuilder};
 use crate::minimise::{self, Bounds};
 use crate::reach::Reach;
 use crate::resume::{Checkpoint, first_unused};
-use crate::seed_run::{self, Connections, Counted, RunResult, UNEXPECTED};
+use crate::seed_run::{self, RunResult, UNEXPECTED};
 use crate::twins::Totals;
 use crate::{findings, report, shown, source};
 
@@ -37,55 +36,31 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 /// The wall-clock time limit for minimising one failure.
 const MINIMISE_TIME_LIMIT: Duration = Duration::from_secs(60);
 
-/// The seeds of a campaign and the options to run them with.
-#[derive(Clone, Copy, Debug)]
-pub struct Plan<'a> {
-    /// The seeds, which are started in order. A run that has started always finishes.
-    pub seeds: Span,
-    /// The planted bug to enable, if any.
-    pub mutant: Option<&'a str>,
-    /// The number of worker threads.
-    pub jobs: u16,
-    /// How the servers exchange messages.
-    pub connections: Connections,
-    /// Whether to collect state coverage.
-    pub reach: bool,
-    /// Whether to run each seed twice and compare the run digests.
-    pub twice: bool,
-    /// The deadline after which no new seed is started.
-    pub until: Option<Instant>,
+/// The runs of a campaign.
+struct Plan<'a> {
+    options: &'a Fuzz,
+    /// The seeds, which are started in order. With a `list`, these are positions in it.
+    seeds: Span,
+    list: Option<&'a [u64]>,
+    /// The seeds that have run before the campaign was resumed.
+    used: &'a [Span],
+    /// The deadline after which no new seed is started. A run that has started always finishes.
+    until: Option<Instant>,
     /// The scenario to run under each seed. Without it, each seed generates its own.
-    pub scenario: Option<&'a Scenario>,
+    scenario: Option<&'a Scenario>,
 }
 
-/// Runs the seeds of a plan with the default generator, and returns the range that has run.
+/// Runs the seeds of a plan, and returns the range that has run.
 ///
-/// `each` is called with every result as it arrives, and with `None` periodically while there is none. It returns
-/// whether to continue.
-pub fn run_plan(plan: &Plan<'_>, stop: &Stop, mut each: impl FnMut(Option<RunResult>) -> bool) -> Result<Span, String> {
-    run_seeds(plan, Version::default(), None, &[], &SeedOptions::default(), stop, |ran| each(ran.map(|(ran, ..)| ran)))
-}
-
-/// A run with its counts. If it has no twin of its own, a comparison with one may have been asked for.
-type SeedResult = (RunResult, Counted, Option<Comparison>);
-
-/// Like [`run_plan`]. With a `list` of seeds, the ranges are of positions in that list. The `used` seeds
-/// are left out.
-fn run_seeds(
-    plan: &Plan<'_>,
-    generator: Version,
-    list: Option<&[u64]>,
-    used: &[Span],
-    more: &SeedOptions,
-    stop: &Stop,
-    mut each: impl FnMut(Option<SeedResult>) -> bool,
-) -> Result<Span, String> {
-    plan.mutant.map_or(Ok(()), seed_run::can_plant)?;
+/// `each` is called with every result as it arrives, and with `None` periodically while there is none. A result comes
+/// with the comparison that `--zookeeper` asks for. `each` returns whether to continue.
+fn run_seeds(plan: &Plan<'_>, stop: &Stop, mut each: impl FnMut(Option<(RunResult, Option<Comparison>)>) -> bool) -> Span {
+    let Plan { options, list, used, .. } = *plan;
     let next = AtomicU64::new(plan.seeds.from);
     let ended = Stop::default();
     thread::scope(|scope| {
         let (send, results) = mpsc::channel();
-        for _ in 0..plan.jobs {
+        for _ in 0..options.jobs {
             let send = send.clone();
             let (next, ended) = (&next, &ended);
             scope.spawn(move || {
@@ -97,13 +72,12 @@ fn run_seeds(
                         continue;
                     }
                     let seed = list.map_or(at, |list| list[at as usize]);
-                    if more.kind.as_ref().is_some_and(|kind| kind != RunSpec::generated(generator, seed).kind().name())
-                    {
+                    if options.kind.as_ref().is_some_and(|kind| kind != RunSpec::from_seed(seed).kind().name()) {
                         continue;
                     }
-                    let (ran, counted) = run_seed(generator, seed, plan);
-                    let twins = (more.compares && counted.1.is_none()).then(|| seed_run::twins_of(&ran.spec)).flatten();
-                    if send.send((ran, counted, twins)).is_err() {
+                    let ran = run_seed(seed, plan);
+                    let twins = options.zookeeper.then(|| ran.twins.clone().or_else(|| seed_run::twins_of(&ran.spec)));
+                    if send.send((ran, twins.flatten())).is_err() {
                         break;
                     }
                 }
@@ -121,18 +95,22 @@ fn run_seeds(
             }
         }
     });
-    Ok(Span { from: plan.seeds.from, to: next.into_inner() })
+    Span { from: plan.seeds.from, to: next.into_inner() }
 }
 
-fn run_seed(generator: Version, seed: u64, plan: &Plan<'_>) -> (RunResult, Counted) {
-    let options = Options { reach: plan.reach, ..Options::default() };
-    let Some(scenario) = plan.scenario.map(|scenario| scenario.with_seed(seed)) else {
-        let spec = RunSpec { mutant: plan.mutant.map(String::from), ..RunSpec::generated(generator, seed) };
-        return seed_run::count_in_modes(&spec, plan.connections, plan.twice, options);
-    };
-    let (mut ran, counted) = seed_run::count_in_modes(&scenario.spec, plan.connections, plan.twice, options);
-    findings::check_expectations(&scenario, &mut ran);
-    (ran, counted)
+fn run_seed(seed: u64, plan: &Plan<'_>) -> RunResult {
+    let (options, scenario) = (plan.options, plan.scenario.map(|scenario| scenario.with_seed(seed)));
+    let generated = || RunSpec { mutant: options.common.mutant.clone(), ..RunSpec::from_seed(seed) };
+    let spec = scenario.as_ref().map_or_else(generated, |scenario| scenario.spec.clone());
+    let reach = options.reach.is_some() || options.write_corpus.is_some();
+    let mut ran = seed_run::run_with_options(&spec, Options { reach, ..Options::default() });
+    if options.twice && ran.verdict != DETERMINISM {
+        seed_run::compare(&mut ran, &seed_run::run(&spec, None, false));
+    }
+    if let Some(scenario) = &scenario {
+        findings::check_expectations(scenario, &mut ran);
+    }
+    ran
 }
 
 /// Returns the current Unix time in ms, as a first seed that earlier campaigns are unlikely to have used.
@@ -205,12 +183,6 @@ fn identify(file: &Path, scenario: &Scenario) -> ScenarioFile {
     ScenarioFile { file: file.display().to_string(), hash: format!("{:#018x}", hasher.finish()) }
 }
 
-/// Runs `quorate sim fuzz`.
-#[must_use]
-pub fn fuzz(options: &Fuzz) -> SimExit {
-    fuzz_with(options, &SeedOptions::default())
-}
-
 fn read_corpus(file: &Path) -> Result<Corpus, String> {
     let name = file.display().to_string();
     Corpus::parse(&name, &input::read_text(file, Limit::SCENARIO).map_err(|e| format!("{name}: {e}"))?)
@@ -226,15 +198,17 @@ fn read_scenario(file: &Path, mutant: Option<&str>) -> Result<Listed, String> {
     Ok((scenario, entries))
 }
 
-pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
+/// Runs `quorate sim fuzz`.
+pub(crate) fn run(options: &Fuzz) -> SimExit {
     let mutant = options.common.mutant.as_deref();
     let prepare = || -> Result<_, String> {
-        let corpus = more.corpus.as_deref().map(read_corpus).transpose()?;
+        mutant.map_or(Ok(()), seed_run::can_plant)?;
+        let corpus = options.corpus.as_deref().map(read_corpus).transpose()?;
         let positions = corpus.as_ref().map(|corpus| (None, Span { from: 0, to: corpus.seeds.len() as u64 }));
-        let checkpoint = more.resume.as_deref().map(Checkpoint::open).transpose()?;
+        let checkpoint = options.resume.as_deref().map(Checkpoint::open).transpose()?;
         let seeds = positions.map_or_else(|| seeds_of(options, checkpoint.as_ref()), Ok)?;
         let scenario = options.file.as_ref().map(|file| read_scenario(file, mutant)).transpose()?;
-        let files = [&options.report, &options.digests, &options.reach, &more.write_corpus, &more.resume];
+        let files = [&options.report, &options.digests, &options.reach, &options.write_corpus, &options.resume];
         output::check_writable(files.into_iter().filter_map(Option::as_deref).chain(options.reports.files()))?;
         output::check_dir_writable(&options.common.out)?;
         Ok((seeds, scenario, corpus, checkpoint))
@@ -245,13 +219,9 @@ pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
     };
     let (scenario, entries) = scenario.unzip();
     let (scenario, list) = (scenario.as_ref(), corpus.as_ref().map(|corpus| &corpus.seeds[..]));
-    if let Some(note) = scenario.and_then(findings::unchecked_under_seeds) {
+    let of_corpus = corpus.as_ref().and_then(|corpus| corpus.note.clone());
+    if let Some(note) = scenario.and_then(findings::unchecked_under_seeds).or(of_corpus) {
         eprintln!("note: {note}");
-    }
-    let of_file = scenario.map(|scenario| Version::of(&scenario.spec)).or(corpus.as_ref().map(|corpus| corpus.version));
-    let generator = of_file.or(more.generator).or_else(|| checkpoint.as_ref()?.generator()).unwrap_or_default();
-    if more.kind.as_deref() == Some("production") && generator < Version::V3 {
-        return output::usage(&format!("generator {generator} has no production runs; use --generator 3"));
     }
     let count = (whole.is_some() || list.is_some()).then_some(seeds.to - seeds.from);
     let stop = Stop::on_signals();
@@ -260,20 +230,18 @@ pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
     let until = duration.map(|d| began + d);
     // A saved or frozen run lists whatever its seed drew, so a fault without an effect is no mistake there.
     let is_saved = scenario.is_some_and(|scenario| !scenario.version.is_empty());
-    let floors = !options.no_floors && mutant.is_none() && list.is_none() && more.kind.is_none() && !is_saved;
-    let connections = options.common.connections;
+    let floors = !options.no_floors && mutant.is_none() && list.is_none() && options.kind.is_none() && !is_saved;
     let settings = Settings {
         mutant: options.common.mutant.clone(),
-        connections,
         twice: options.twice,
         floors,
-        whole: whole.filter(|_| more.kind.is_none()),
+        whole: whole.filter(|_| options.kind.is_none()),
         scenario: options.file.as_deref().zip(scenario).map(|(file, scenario)| identify(file, scenario)),
         ..Settings::default()
     };
     let mut totals = Summary::new(settings, options.shard);
-    let mut coverage = Coverage::new(generator, entries.unwrap_or_default());
-    if let Some(Err(e)) = checkpoint.as_mut().map(|checkpoint| checkpoint.restore(&mut totals, &mut coverage)) {
+    totals.watch_faults(entries.unwrap_or_default());
+    if let Some(Err(e)) = checkpoint.as_mut().map(|checkpoint| checkpoint.restore(&mut totals)) {
         return output::usage(&e);
     }
     let (used, earlier_failures, earlier_seconds) = (totals.seeds.clone(), totals.failures.len(), totals.seconds);
@@ -281,21 +249,18 @@ pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
         eprintln!("starting at seed {}", first_unused(&used, seeds.from));
     }
     let mut digests = options.digests.as_ref().map(|_| BTreeMap::new());
-    let count = count.filter(|_| more.kind.is_none());
+    let count = count.filter(|_| options.kind.is_none());
     let mut progress = Progress { began, last_report: began, earlier: totals.runs, count, until };
     let (mut first, mut noted_rate, mut written) = (false, false, true);
-    let reach = options.reach.is_some() || more.write_corpus.is_some();
-    let plan = Plan { seeds, mutant, jobs: options.jobs, connections, reach, twice: options.twice, until, scenario };
+    let plan = Plan { options, seeds, list, used: &used, until, scenario };
     let (mut reached, mut chosen) = (Reach::default(), CorpusBuilder::default());
-    let result = run_seeds(&plan, generator, list, &used, more, &stop, |ran| {
-        if let Some((ran, (triggers, own_twin), asked_twin)) = ran {
+    let span = run_seeds(&plan, &stop, |ran| {
+        if let Some((ran, twins)) = ran {
             totals.add_seed(ran.seed);
-            own_twin.iter().for_each(|twins| coverage.by_fault.add(twins));
-            let twins = asked_twin.or(own_twin).filter(|_| more.compares);
-            twins.iter().for_each(|twins| Totals::join(&mut coverage.twins, &Totals::of(twins)));
-            coverage.add(&ran, &triggers);
-            if let Some(outcome) = ran.outcome.as_ref().filter(|_| more.write_corpus.is_some() && !ran.failed()) {
-                chosen.add(outcome, &triggers, &ran.exercised);
+            ran.twins.iter().for_each(|twins| totals.twins_by_fault.add(twins));
+            twins.iter().for_each(|twins| Totals::join(&mut totals.twins, &Totals::of(twins)));
+            if options.write_corpus.is_some() {
+                chosen.add(&ran);
             }
             first |= options.first && ran.failed();
             record_run(&ran, twins.as_ref(), scenario, options, &mut totals);
@@ -304,7 +269,7 @@ pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
             if let Some(note) = note.filter(|_| !std::mem::replace(&mut noted_rate, true)) {
                 eprintln!("note: seed {}: {note}", ran.seed);
             }
-            if reach {
+            if options.reach.is_some() {
                 reached.add(&ran);
             }
             if let Some(digests) = &mut digests {
@@ -313,50 +278,46 @@ pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
         }
         totals.seconds = earlier_seconds + began.elapsed().as_secs_f64();
         progress.report(&totals);
-        written &= checkpoint.as_mut().is_none_or(|checkpoint| checkpoint.save_if_due(&totals, &coverage));
+        written &= checkpoint.as_mut().is_none_or(|checkpoint| checkpoint.save_if_due(&totals));
         !first && written
     });
-    let span = match result {
-        Ok(span) => span,
-        Err(e) => return output::usage(&e),
-    };
     totals.ended = match span.to == seeds.to {
         true => Ended::Complete,
         false if first => Ended::First,
         false if stop.is_set() || !written => Ended::Stopped,
         false => Ended::Time,
     };
-    if more.kind.is_some() && totals.runs == 0 && totals.ended == Ended::Complete {
+    if options.kind.is_some() && totals.runs == 0 && totals.ended == Ended::Complete {
         return output::usage("none of these seeds is a run of that kind; give more seeds");
     }
-    if totals.seeds.is_empty() && list.is_none() && more.kind.is_none() {
+    if totals.seeds.is_empty() && list.is_none() && options.kind.is_none() {
         totals.seeds = Vec::from([span]);
     }
     if options.minimise {
         minimise_findings(&totals.failures[earlier_failures..], options, &stop);
     }
-    written &= digests.is_none_or(|d| write_digests(options.digests.as_deref(), generator, &d));
-    written &= more.write_corpus.as_ref().is_none_or(|file| write(file, &chosen.build(generator).to_string()));
+    written &= digests.is_none_or(|d| write_digests(options.digests.as_deref(), &d));
+    written &= options.write_corpus.as_ref().is_none_or(|file| write(file, &chosen.build().to_string()));
     if let Some(file) = &options.reach {
         eprintln!("{}", reached.words(span.from));
         written &= write(file, &reached.lines());
     }
     let exit =
-        conclude_with(&mut totals, Some(&coverage), more.coverage, options.common.json, options.report.as_deref());
-    written &= checkpoint.as_mut().is_none_or(|checkpoint| checkpoint.save(&totals, &coverage));
-    written &= Results::of_campaign(&totals, &coverage, exit).write(&options.reports);
+        conclude(&mut totals, options.coverage, options.common.json, options.report.as_deref());
+    written &= checkpoint.as_mut().is_none_or(|checkpoint| checkpoint.save(&totals));
+    written &= Results::of_campaign(&totals, exit).write(&options.reports);
     if options.operations {
         print_text(&totals.operations_table(), options.common.json);
     }
     if totals.ended != Ended::Complete {
         let why = if totals.ended == Ended::Time { "time limit reached" } else { "stopped early" };
         let range = format!("--seeds {}..{}", span.from, span.to);
-        let arguments = match (&options.file, &more.corpus) {
+        let arguments = match (&options.file, &options.corpus) {
             (Some(file), _) => format!("{} {range}", report::shell_word(file)),
             (_, Some(file)) => format!("--corpus {}", report::shell_word(file)),
-            _ => format!("{range} --generator {generator}"),
+            _ => range,
         };
-        let kind = more.kind.as_ref().map(|kind| format!(" --kind {kind}")).unwrap_or_default();
+        let kind = options.kind.as_ref().map(|kind| format!(" --kind {kind}")).unwrap_or_default();
         let resume = if checkpoint.is_some() { "to continue, run the same command again; " } else { "" };
         eprintln!("{why}; {resume}to repeat: quorate sim fuzz {arguments}{kind}");
     }
@@ -394,7 +355,7 @@ fn minimise_findings(failures: &[Failure], options: &Fuzz, stop: &Stop) {
 
 /// Writes a diagram next to a scenario file, and prints an error if that fails.
 fn write_diagram(spec: &RunSpec, file: &Path, missed: Option<&str>) {
-    if !shown::write_diagram_of(spec, file, missed) {
+    if !shown::write_diagram(spec, file, missed) {
         eprintln!("cannot write the diagram for {}", file.display());
     }
 }
@@ -422,36 +383,26 @@ fn record_run(
         let missed = ran.violation.as_ref().filter(|_| ran.verdict == UNEXPECTED).map(|missed| missed.text.as_str());
         write_diagram(&ran.spec, &findings::file_of(&options.common.out, ran.seed, mutant), missed);
     }
-    totals.add(ran, &ran.spec, file.as_ref().map(|f| f.display().to_string()));
+    totals.add(ran, file.as_ref().map(|f| f.display().to_string()));
     if options.common.json {
-        print(&report::json_with_cases(ran, mutant, file.as_deref(), None, None, twins));
+        print(&report::json(ran, file.as_deref(), None, twins));
     } else if ran.failed() {
-        print(&(report::text(ran, file.as_deref()) + &twins.map(crate::twins::text).unwrap_or_default()));
+        print(&(report::text(None, ran, false, file.as_deref()) + &twins.map(crate::twins::text).unwrap_or_default()));
     }
 }
 
 /// Finishes a campaign or a merge: prints the result, writes the report file and returns the exit code.
-pub fn conclude(totals: &mut Summary, as_json: bool, report: Option<&Path>) -> SimExit {
-    conclude_with(totals, None, false, as_json, report)
-}
-
-pub(crate) fn conclude_with(
-    totals: &mut Summary,
-    coverage: Option<&Coverage>,
-    shows_coverage: bool,
-    as_json: bool,
-    report: Option<&Path>,
-) -> SimExit {
-    let exit = totals.finish_with(coverage);
+pub(crate) fn conclude(totals: &mut Summary, shows_coverage: bool, as_json: bool, report: Option<&Path>) -> SimExit {
+    let exit = totals.finish();
     let colour = if as_json { std::io::stderr().is_terminal() } else { std::io::stdout().is_terminal() };
-    print_text(&totals.result_text(coverage, colour), as_json);
+    print_text(&totals.result_text(colour), as_json);
     if shows_coverage {
-        print_text(&totals.coverage_table(coverage), as_json);
+        print_text(&totals.coverage_table(), as_json);
     }
     if as_json {
-        print(&totals.json_with(coverage));
+        print(&totals.json());
     }
-    if report.is_none_or(|file| write(file, &totals.json_with(coverage))) { exit } else { exit.worse(SimExit::Usage) }
+    if report.is_none_or(|file| write(file, &totals.json())) { exit } else { exit.worse(SimExit::Usage) }
 }
 
 /// Prints text for people. With `--json`, standard output has only JSON.
@@ -459,11 +410,10 @@ fn print_text(text: &str, as_json: bool) {
     if as_json { eprint!("{text}") } else { print(text) }
 }
 
-/// Writes one line per seed, sorted, so that `diff` shows where two builds differ. The file of generator 1
-/// keeps its released form, which has no heading.
-fn write_digests(file: Option<&Path>, generator: Version, digests: &BTreeMap<u64, Option<u64>>) -> bool {
+/// Writes one line per seed, sorted, so that `diff` shows where two builds differ.
+fn write_digests(file: Option<&Path>, digests: &BTreeMap<u64, Option<u64>>) -> bool {
     let Some(file) = file else { return true };
-    let mut text = if generator == Version::V1 { String::new() } else { format!("# generator {generator}\n") };
+    let mut text = String::new();
     for (seed, digest) in digests {
         let _ = match digest {
             Some(digest) => writeln!(text, "{seed} {digest:#018x}"),

@@ -10,7 +10,7 @@ pub mod bench;
 pub mod campaign;
 mod ci;
 mod conclusion;
-pub mod exhaust;
+pub mod corpus;
 pub mod findings;
 pub mod freeze;
 pub mod fuzz;
@@ -33,38 +33,29 @@ mod twins;
 
 use std::process::ExitCode;
 
-use crate::args::{SeedOptions, Sim, SimCommand};
+use quorate_support::exit::SimExit;
+use quorate_support::output;
 
-/// The story of a run, which `quorate dev` also tells.
-pub use quorate_sim::report::story;
-/// The exit codes of `quorate sim`, re-exported at their released path.
-pub use quorate_support::exit::SimExit;
-pub use quorate_support::output;
+use crate::args::{Sim, SimCommand};
 
 /// Runs a `quorate sim` subcommand and returns its exit code.
 pub fn sim(options: &Sim) -> ExitCode {
     seed_run::quiet_panics();
-    let exit = execute(&options.command, &SeedOptions::default());
-    let exit = if output::is_output_lost() { exit.worse(SimExit::Usage) } else { exit };
-    exit.into()
-}
-
-fn execute(command: &SimCommand, seeds: &SeedOptions) -> SimExit {
-    match command {
-        SimCommand::Run(o) => replay::run_with(o, seeds.generator.unwrap_or_default()),
-        SimCommand::Replay(o) => replay::replay_with(o, seeds.compares),
+    let exit = match &options.command {
+        SimCommand::Run(o) => replay::run(o),
+        SimCommand::Replay(o) => replay::replay(o),
         SimCommand::New(o) => authoring::new(o),
-        SimCommand::Schema(o) => authoring::schema(o),
+        SimCommand::Schema => authoring::schema(),
         SimCommand::Convert(o) => authoring::convert(o),
-        SimCommand::Freeze(o) => freeze::run_with(o, seeds.generator),
-        SimCommand::Minimise(o) => minimise::run_with(o, seeds.generator),
-        SimCommand::Fuzz(o) => fuzz::fuzz_with(o, seeds),
+        SimCommand::Freeze(o) => freeze::run(o),
+        SimCommand::Minimise(o) => minimise::run(o),
+        SimCommand::Fuzz(o) => fuzz::run(o),
         SimCommand::Attach => attach::attach(),
-        SimCommand::Merge(o) => merge::merge_with(o, seeds.coverage),
+        SimCommand::Merge(o) => merge::run(o),
         SimCommand::Mutants(o) => mutants::mutants(o),
         SimCommand::Renew(o) => renew::renew(o),
-        SimCommand::Exhaust(o) => exhaust::exhaust(o),
         SimCommand::Bench(o) => bench::bench(o),
-        SimCommand::WithSeedOptions(command, seeds) => execute(command, seeds),
-    }
+    };
+    let exit = if output::is_output_lost() { exit.worse(SimExit::Usage) } else { exit };
+    exit.into()
 }

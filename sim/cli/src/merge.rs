@@ -1,68 +1,26 @@
 //! `quorate sim merge`: combines the reports of a campaign's shards into one.
 
-use std::path::PathBuf;
-
 use quorate_support::exit::SimExit;
 use quorate_support::output;
 
 use crate::args::Merge;
 use crate::campaign::stored::{differing_setting, read};
-use crate::campaign::{Coverage, Shard, Span, Summary};
+use crate::campaign::{Shard, Span, Summary};
 use crate::ci::Results;
 use crate::fuzz;
 
 /// Runs `quorate sim merge`.
-#[must_use]
-pub fn merge(options: &Merge) -> SimExit {
-    merge_with(options, false)
-}
-
-pub(crate) fn merge_with(options: &Merge, shows_coverage: bool) -> SimExit {
-    if let Err(e) = output::check_writable(options.reports.files().chain(options.report.as_deref())) {
-        return output::usage(&e);
-    }
-    let (parts, coverage) = match read_all(&options.files) {
-        Ok(read) => read,
+pub(crate) fn run(options: &Merge) -> SimExit {
+    let merged = output::check_writable(options.reports.files().chain(options.report.as_deref()))
+        .and_then(|()| options.files.iter().map(|file| Ok((file.display().to_string(), read(file)?))).collect())
+        .and_then(join);
+    let mut whole = match merged {
+        Ok(whole) => whole,
         Err(e) => return output::usage(&e),
     };
-    match join(parts) {
-        Ok(mut whole) => {
-            let exit = fuzz::conclude_with(
-                &mut whole,
-                Some(&coverage),
-                shows_coverage,
-                options.json,
-                options.report.as_deref(),
-            );
-            whole.missing.iter().for_each(|part| eprintln!("error: no report covers {part}"));
-            if Results::of_campaign(&whole, &coverage, exit).write(&options.reports) {
-                exit
-            } else {
-                exit.worse(SimExit::Usage)
-            }
-        }
-        Err(e) => output::usage(&e),
-    }
-}
-
-/// Reads the reports, and sums their coverage.
-fn read_all(files: &[PathBuf]) -> Result<(Vec<(String, Summary)>, Coverage), String> {
-    let (mut parts, mut all) = (Vec::<(String, Summary)>::new(), Coverage::default());
-    for file in files {
-        let name = file.display().to_string();
-        let (part, coverage) = read(file)?;
-        if let Some((first, _)) = parts.first().filter(|_| all.generator != coverage.generator) {
-            let (own, other) = (coverage.generator, all.generator);
-            return Err(format!("{name}: its seeds are of generator {own}, but those of {first} are of {other}"));
-        }
-        if parts.is_empty() {
-            all = coverage;
-        } else {
-            all.join(&coverage);
-        }
-        parts.push((name, part));
-    }
-    Ok((parts, all))
+    let exit = fuzz::conclude(&mut whole, options.coverage, options.json, options.report.as_deref());
+    whole.missing.iter().for_each(|part| eprintln!("error: no report covers {part}"));
+    if Results::of_campaign(&whole, exit).write(&options.reports) { exit } else { exit.worse(SimExit::Usage) }
 }
 
 /// Merges named reports into one summary and records missing shards. Fails if they overlap or belong to different

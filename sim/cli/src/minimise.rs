@@ -10,8 +10,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use quorate_sim::catalogue;
-use quorate_sim::generate::Version;
+use quorate_core::mutant::Planted;
 use quorate_sim::scenario::{DETERMINISM, Expect, Scenario, VERSION};
 use quorate_sim::shrink::{Size, Trial, remove_steps, shrink};
 use quorate_sim::{Outcome, RunSpec};
@@ -252,7 +251,7 @@ pub fn minimise(from: &Scenario, name: &str, bounds: &Bounds, stop: &Stop) -> Re
 
 /// Gives `small` those cases of `from` that it still reaches.
 fn keep_cases(from: &Scenario, small: &mut Scenario) {
-    let (_, triggers) = seed_run::count(&small.spec, quorate_sim::Options::default());
+    let triggers = seed_run::run(&small.spec, None, false).triggers;
     let is_reached = |case: &&String| triggers.iter().any(|(_, name, _)| name == *case);
     small.expect.set_reaches(from.expect.reaches().iter().filter(is_reached).cloned());
 }
@@ -306,8 +305,7 @@ fn scenario(from: &str, name: &str, goal: &Goal, mut spec: RunSpec, outcome: &Ou
         faults = seed_run::run(&spec, None, false).outcome.map_or(0, |o| o.faults_effective);
         expect.verdict = "pass".into();
         expect.mutants = BTreeMap::from([(bug.clone(), vec![goal.invariant.clone()])]);
-        let row = catalogue::rows().find(|row| row.id == bug);
-        let mistake = row.map_or_else(String::new, |row| format!(" ({})", row.mutation));
+        let mistake = Planted::by_id(bug).map_or_else(String::new, |bug| format!(" ({bug:?})"));
         note = format!("{from} minimised. With {bug} planted{mistake}: {what}");
     } else {
         expect.invariant = Some(goal.invariant.clone());
@@ -345,7 +343,6 @@ fn describe_size(s: &Size) -> String {
 struct MinimiseJson<'a> {
     file: String,
     seed: u64,
-    generator: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
     mutant: Option<&'a str>,
     invariant: &'a str,
@@ -380,7 +377,6 @@ impl Minimised {
         let line = MinimiseJson {
             file: file.display().to_string(),
             seed: self.scenario.spec.seed,
-            generator: self.scenario.spec.generator(),
             mutant: self.bug.as_deref().or(self.scenario.spec.mutant.as_deref()),
             invariant: &self.invariant,
             before: self.before,
@@ -400,14 +396,9 @@ pub fn minimised_path(file: &Path) -> PathBuf {
 }
 
 /// Runs `quorate sim minimise`.
-#[must_use]
-pub fn run(options: &Minimise) -> SimExit {
-    run_with(options, None)
-}
-
-pub(crate) fn run_with(options: &Minimise, generator: Option<Version>) -> SimExit {
+pub(crate) fn run(options: &Minimise) -> SimExit {
     let stop = Stop::on_signals();
-    let from = match source::generated_or_file(generator, &options.source, options.mutant.as_deref()) {
+    let from = match source::seed_or_file(&options.source, options.mutant.as_deref()) {
         Ok(from) => from,
         Err(e) => return usage(&e),
     };

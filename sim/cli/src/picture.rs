@@ -4,7 +4,6 @@ use std::path::Path;
 
 use quorate_sim::RunSpec;
 use quorate_sim::freeze::freeze_faults;
-use quorate_sim::generate::Version;
 use quorate_sim::report::Picture;
 use quorate_sim::report::exercised::rule_of;
 use quorate_sim::report::story::{Story, Timeline};
@@ -85,13 +84,10 @@ impl DiagramInfo {
             let (commits, changes, faults) = (o.commits, o.leader_changes, o.faults_effective);
             format!("{commits} commits, {changes} leader changes, {faults} faults, {ms} virtual ms")
         });
-        let mut seeded = RunSpec { mutant: spec.mutant.clone(), ..RunSpec::generated(Version::of(spec), spec.seed) };
-        seeded.network.typed = spec.network.typed;
+        let seeded = RunSpec { mutant: spec.mutant.clone(), ..RunSpec::from_seed(spec.seed) };
         let command = match file.filter(|_| *spec != seeded) {
             Some(file) => format!("quorate sim replay {}{mutant}", crate::report::shell_word(file)),
-            None => {
-                format!("quorate sim run --seed {} --generator {}{mutant}", spec.seed, spec.generator())
-            }
+            None => format!("quorate sim run --seed {}{mutant}", spec.seed),
         };
         let scenario = outcome.map(|outcome| {
             let mut frozen = ran.scenario(name, spec);
@@ -129,17 +125,11 @@ impl DiagramInfo {
     pub(crate) fn of_application(report: &Report, command: &str) -> Self {
         let (scenario, outcome) = (report.scenario(), report.outcome());
         let ran = RunResult {
-            seed: outcome.seed,
-            spec: scenario.spec.clone(),
             verdict: verdict_of(outcome),
             outcome: Some(outcome.clone()),
             violation: outcome.violation.clone(),
-            reads: 0,
-            writes: 0,
-            judged: Default::default(),
-            took: Default::default(),
             story: report.story().clone(),
-            exercised: Vec::new(),
+            ..RunResult::empty(&scenario.spec)
         };
         let mut about = Self::of_run(&scenario.name, &scenario.spec, None, &ran);
         (about.command, about.scenario, about.is_application) = (command.into(), None, true);

@@ -1,9 +1,6 @@
 //! `quorate sim run` and `quorate sim replay`.
 
 use quorate_recording::parts;
-use quorate_sim::Options;
-use quorate_sim::exhaust::Choices;
-use quorate_sim::generate::Version;
 use quorate_sim::report::{Picture, plain_text};
 use quorate_support::exit::SimExit;
 use quorate_support::input::{self, Limit};
@@ -12,23 +9,17 @@ use quorate_support::output::print_line;
 use quorate_support::output::{self, usage};
 
 use crate::args::{Replay, Run};
-pub use crate::findings::{differences, file_of, save_failure};
+use crate::findings::save_failure;
 use crate::scenario_run::ScenarioRun;
 use crate::seed_run;
 use crate::shown::run_with_output;
-pub use crate::shown::write_diagram;
 use crate::suite::{self, Suite};
-use crate::{exhaust, picture, report, source};
+use crate::{picture, report, source};
 
 /// Runs `quorate sim run`.
-#[must_use]
-pub fn run(options: &Run) -> SimExit {
-    run_with(options, Version::default())
-}
-
-pub(crate) fn run_with(options: &Run, generator: Version) -> SimExit {
-    let mutant = options.common.mutant.as_deref();
-    let spec = match seed_run::generate(generator, options.seed, mutant) {
+pub(crate) fn run(options: &Run) -> SimExit {
+    let seed = options.seed();
+    let spec = match seed_run::spec_of(seed, options.common.mutant.as_deref()) {
         Ok(spec) => spec,
         Err(e) => return usage(&e),
     };
@@ -36,20 +27,17 @@ pub(crate) fn run_with(options: &Run, generator: Version) -> SimExit {
     if let Err(e) = output::check_writable(files) {
         return usage(&e);
     }
-    let connections = options.common.connections;
     let (ran, diagram_written) =
-        run_with_output(&spec, &format!("seed {}", options.seed), None, &options.shown, |shown| {
-            seed_run::run_in_modes(&spec, connections, false, Options { reach: options.reach, ..shown })
-        });
+        run_with_output(&spec, &format!("seed {seed}"), None, &options.shown, options.reach, |_| Vec::new(), None);
     let file = save_failure(&ran, &ran.spec, &options.common.out);
     let mut written = diagram_written && (file.is_some() || !ran.failed());
     if let Some(save) = &options.save {
-        written &= report::save(&ran.scenario(&format!("seed-{}", options.seed), &ran.spec), save);
+        written &= report::save(&ran.scenario(&format!("seed-{seed}"), &ran.spec), save);
     }
     if options.common.json {
-        print(&report::json(&ran, mutant, file.as_deref(), None));
+        print(&report::json(&ran, file.as_deref(), None, None));
     } else {
-        print(&report::text(&ran, file.as_deref()));
+        print(&report::text(None, &ran, false, file.as_deref()));
     }
     written_or(written, SimExit::of(ran.verdict))
 }
@@ -60,18 +48,12 @@ fn written_or(written: bool, exit: SimExit) -> SimExit {
 }
 
 /// Runs `quorate sim replay`.
-#[must_use]
-pub fn replay(options: &Replay) -> SimExit {
-    replay_with(options, false)
-}
-
-/// Like [`replay`]. With `compares`, each scenario also runs on the model of ZooKeeper.
-pub(crate) fn replay_with(options: &Replay, compares: bool) -> SimExit {
+pub(crate) fn replay(options: &Replay) -> SimExit {
     if let Err(e) = output::check_writable(options.reports.files().chain(options.shown.html.as_deref())) {
         return usage(&e);
     }
     if !options.more.is_empty() || options.file.is_dir() {
-        return suite::replay(options, compares);
+        return suite::replay(options);
     }
     let name = options.file.display();
     let mut suite = Suite::new(options);
@@ -87,19 +69,12 @@ pub(crate) fn replay_with(options: &Replay, compares: bool) -> SimExit {
         if wants_reports {
             return usage(&format!("{name}: --junit, --markdown and --html-report do not apply to server recordings"));
         }
-        if compares {
+        if options.zookeeper {
             return usage(&format!("{name}: --zookeeper does not apply to server recordings"));
         }
         return replay_recording(options, &bytes);
     }
-    if let Some(text) = std::str::from_utf8(&bytes).ok().filter(|text| Choices::claims(text)) {
-        return if wants_reports || compares {
-            suite::replay(options, compares)
-        } else {
-            exhaust::replay(options, text)
-        };
-    }
-    match ScenarioRun::new(&options.file, &bytes, options, compares) {
+    match ScenarioRun::new(&options.file, &bytes, options) {
         Ok(run) => {
             print(&if options.json { run.json() } else { run.text() });
             suite.add_run(&run);

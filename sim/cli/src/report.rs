@@ -8,6 +8,7 @@ use quorate_sim::internal::Comparison;
 use quorate_sim::report::plain_text;
 use quorate_sim::report::story::Story;
 use quorate_sim::scenario::Scenario;
+use quorate_sim::trigger::TriggerKind;
 use serde::Serialize;
 
 use crate::conclusion::{Conclusion, beyond_fault_model, unchecked};
@@ -17,7 +18,6 @@ use crate::seed_run::{CHECKED_OUTSIDE_FAULT_MODEL, RunResult, UNEXPECTED};
 #[derive(Debug, Serialize)]
 pub struct RunJson<'a> {
     seed: u64,
-    generator: u32,
     verdict: &'a str,
     /// Unlike the verdict, this also covers the file's expectations and what could not be checked.
     result: Conclusion,
@@ -63,7 +63,7 @@ pub struct RunJson<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     note: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    cases: Option<&'a [&'a str]>,
+    cases: Option<Vec<&'a str>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     twins: Option<&'a Comparison>,
     story: &'a Story,
@@ -100,26 +100,14 @@ pub struct Replayed {
 }
 
 /// Returns the result of a run as one line of JSON, including the newline.
-#[must_use]
-pub fn json(ran: &RunResult, mutant: Option<&str>, file: Option<&Path>, replayed: Option<Replayed>) -> String {
-    json_with_cases(ran, mutant, file, replayed, None, None)
-}
-
-/// Like [`json`], with the names of the cases that the run has reached, and its comparison with a twin.
-pub(crate) fn json_with_cases(
-    ran: &RunResult,
-    mutant: Option<&str>,
-    file: Option<&Path>,
-    replayed: Option<Replayed>,
-    cases: Option<&[&str]>,
-    twins: Option<&Comparison>,
-) -> String {
+pub(crate) fn json(ran: &RunResult, file: Option<&Path>, replayed: Option<Replayed>, twins: Option<&Comparison>) -> String {
+    let cases = ran.triggers.iter().filter(|(kind, ..)| *kind == TriggerKind::Case).map(|(_, name, _)| name);
+    let cases = replayed.is_some().then(|| cases.collect());
     let (differences, idle_faults, note) =
         replayed.map_or((None, None, None), |r| (Some(r.differences), Some(r.idle_faults), r.note));
     let (o, v) = (ran.outcome.as_ref(), ran.violation.as_ref());
     let line = RunJson {
         seed: ran.seed,
-        generator: ran.spec.generator(),
         verdict: ran.verdict,
         result: Conclusion::of(ran, differences.as_ref().is_some_and(|missed| !missed.is_empty())),
         unchecked: unchecked(ran),
@@ -138,7 +126,7 @@ pub(crate) fn json_with_cases(
         at_ms: v.map(|v| v.at_ms),
         server: v.and_then(|v| v.node).map(|n| n + 1),
         text: v.map(|v| v.text.as_str()),
-        mutant,
+        mutant: ran.spec.mutant.as_deref(),
         file: file.map(|f| f.display().to_string()),
         differences,
         idle_faults,
@@ -152,13 +140,8 @@ pub(crate) fn json_with_cases(
 }
 
 /// Returns the result of a run as human-readable text: the verdict, the story and any violation.
-#[must_use]
-pub fn text(ran: &RunResult, file: Option<&Path>) -> String {
-    text_of(None, ran, false, file)
-}
-
-/// Like [`text`], for the run of a scenario with this name. `missed` says whether it missed an expectation.
-pub(crate) fn text_of(name: Option<&str>, ran: &RunResult, missed: bool, file: Option<&Path>) -> String {
+/// `name` is that of its scenario, and `missed` says whether it missed an expectation.
+pub(crate) fn text(name: Option<&str>, ran: &RunResult, missed: bool, file: Option<&Path>) -> String {
     let name = name.map(|name| format!("{}, ", plain_text(name))).unwrap_or_default();
     let mut out = format!("{}: {name}seed {}", Conclusion::of(ran, missed).words(), ran.seed);
     if ran.failed() && ran.verdict != UNEXPECTED {
@@ -182,7 +165,6 @@ pub(crate) fn text_of(name: Option<&str>, ran: &RunResult, missed: bool, file: O
             let _ = write!(out, ", {} states covered", reached.count());
         }
     }
-    let _ = write!(out, ", generator {}", ran.spec.generator());
     out.extend(unchecked(ran).map(|why| format!("; {why}")));
     out.push('\n');
     if ran.outcome.is_some() {

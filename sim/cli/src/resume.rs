@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use quorate_sim::generate::Version;
+use quorate_sim::report::plain_text;
 
-use crate::campaign::{Coverage, Ended, Span, Summary, stored};
+use crate::campaign::{Ended, Span, Summary, stored};
 use crate::report;
 
 /// The interval between two saves, which is all that a killed campaign loses.
@@ -16,7 +16,7 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) struct Checkpoint<'a> {
     file: &'a Path,
     /// What the file held at the start, if it existed.
-    earlier: Option<(Summary, Coverage)>,
+    earlier: Option<Summary>,
     saved_at: Instant,
 }
 
@@ -28,50 +28,50 @@ impl<'a> Checkpoint<'a> {
 
     /// Returns the seed at which the campaign began.
     pub(crate) fn first_seed(&self) -> Option<u64> {
-        let (earlier, _) = self.earlier.as_ref()?;
+        let earlier = self.earlier.as_ref()?;
         earlier.settings.whole.or(earlier.seeds.first().copied()).map(|span| span.from)
     }
 
-    /// Returns the generator with which the campaign began.
-    pub(crate) fn generator(&self) -> Option<Version> {
-        self.earlier.as_ref().map(|(_, coverage)| coverage.generator)
-    }
-
     /// Adds the earlier runs to the empty totals of this process. Fails if they are of another campaign.
-    pub(crate) fn restore(&mut self, totals: &mut Summary, coverage: &mut Coverage) -> Result<(), String> {
-        let Some((earlier, covered)) = self.earlier.take() else { return Ok(()) };
+    pub(crate) fn restore(&mut self, totals: &mut Summary) -> Result<(), String> {
+        let Some(earlier) = self.earlier.take() else { return Ok(()) };
+        if earlier.settings.version != totals.settings.version {
+            return Err(format!(
+                "{}: version {} began this campaign, and its seeds give other runs in this one; name a new file",
+                self.file.display(),
+                plain_text(&earlier.settings.version)
+            ));
+        }
         let is_split = totals.shard.is_some() || earlier.shard.is_some();
         let differs = stored::differing_setting(&earlier.settings, &totals.settings, is_split)
             .map(|field| format!("settings.{field}"))
-            .or_else(|| (earlier.shard != totals.shard).then(|| "shard".into()))
-            .or_else(|| (covered.generator != coverage.generator).then(|| "generator".into()));
+            .or_else(|| (earlier.shard != totals.shard).then(|| "shard".into()));
         if let Some(field) = differs {
             return Err(format!(
-                "{}: {field} differs from this campaign's; use the same options and version of Quorate as before, or \
-                 name a new file",
+                "{}: {field} differs from this campaign's; use the same options as before, or name a new file",
                 self.file.display()
             ));
         }
         eprintln!("resuming after {} runs, of which {} failed", earlier.runs, earlier.failed());
         totals.join(earlier);
-        coverage.join(&covered);
         Ok(())
     }
 
     /// Saves the totals of a campaign that is still running, if that is due. Returns `false` if that fails.
-    pub(crate) fn save_if_due(&mut self, totals: &Summary, coverage: &Coverage) -> bool {
+    pub(crate) fn save_if_due(&mut self, totals: &Summary) -> bool {
         if self.saved_at.elapsed() < SAVE_INTERVAL {
             return true;
         }
-        let mut totals = Summary { ended: Ended::Stopped, ..totals.clone() };
-        totals.finish_with(Some(coverage));
-        self.save(&totals, coverage)
+        let mut totals = totals.clone();
+        totals.ended = Ended::Stopped;
+        totals.finish();
+        self.save(&totals)
     }
 
     /// Replaces the file, and returns whether that has succeeded.
-    pub(crate) fn save(&mut self, totals: &Summary, coverage: &Coverage) -> bool {
+    pub(crate) fn save(&mut self, totals: &Summary) -> bool {
         self.saved_at = Instant::now();
-        let written = report::replace(self.file, &totals.json_with(Some(coverage)));
+        let written = report::replace(self.file, &totals.json());
         written.inspect_err(|e| eprintln!("error: cannot write {}: {e}", self.file.display())).is_ok()
     }
 }

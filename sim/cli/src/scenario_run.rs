@@ -1,6 +1,5 @@
 //! Replays one scenario file and compares the run with what the file expects.
 
-use std::cell::OnceCell;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
@@ -8,16 +7,15 @@ use quorate_sim::internal::Comparison;
 use quorate_sim::observe::RunKind;
 use quorate_sim::report::plain_text;
 use quorate_sim::report::story::duration_text;
-use quorate_sim::scenario::{Difference, Locator, Scenario, is_schema_2};
+use quorate_sim::scenario::{Difference, Locator, Scenario};
 use quorate_sim::spec::FaultKind;
-use quorate_sim::trigger::{TriggerKind, Triggers};
 use quorate_support::exit::SimExit;
 
 use crate::args::Replay;
 use crate::ci::{Case, Status, describe_failure};
 use crate::conclusion::{Conclusion, unchecked};
 use crate::seed_run::{self, RunResult, UNEXPECTED};
-use crate::shown::run_and_compare;
+use crate::shown::run_with_output;
 use crate::{findings, report, source, twins};
 
 /// The result of replaying a scenario file. Differences and notes start with their position in the file.
@@ -29,13 +27,12 @@ pub(crate) struct ScenarioRun {
     differences: Vec<String>,
     idle_faults: Vec<String>,
     notes: Vec<String>,
-    cases: Vec<&'static str>,
     diagram_written: bool,
     pub(crate) twins: Option<Comparison>,
 }
 
 /// Returns what the author of a file may not have intended, although the run does not fail.
-fn notes(scenario: &Scenario, text: &str, ran: &RunResult) -> impl Iterator<Item = Difference> + use<> {
+fn notes(scenario: &Scenario, ran: &RunResult) -> impl Iterator<Item = Difference> + use<> {
     let note = |field: String, what: &str| Difference { field, what: what.into() };
     let loses = scenario.spec.faults.explicit.iter().position(|fault| fault.kind == FaultKind::Lose);
     let loses = loses.filter(|_| !scenario.spec.faults.hostile).map(|i| {
@@ -48,42 +45,27 @@ fn notes(scenario: &Scenario, text: &str, ran: &RunResult) -> impl Iterator<Item
         let what = "steady service is checked only in a run with one fault, fast links and disks, and no throttle";
         note("checks.service".into(), what)
     });
-    // A saved run of generator 1 leaves the key out on purpose.
-    let generator = (is_schema_2(text) && !text.contains(r#""generator""#) && scenario.version.is_empty()).then(|| {
-        note("generator".into(), r#"this run has only the checks of generator 1; "generator": 3 gives it all checks"#)
-    });
-    [scenario.other_version(), findings::unreached_rate(ran), loses, lost, service, generator].into_iter().flatten()
+    [scenario.other_version(), findings::unreached_rate(ran), loses, lost, service].into_iter().flatten()
 }
 
 impl ScenarioRun {
     /// Runs the scenario in `bytes`, which were read from `file`. Fails if they are not a valid scenario.
-    pub(crate) fn new(file: &Path, bytes: &[u8], options: &Replay, compares: bool) -> Result<Self, String> {
+    pub(crate) fn new(file: &Path, bytes: &[u8], options: &Replay) -> Result<Self, String> {
         let (scenario, text) = source::read(file, bytes, options.mutant.as_deref())?;
         let locator = Locator::new(&file.display().to_string(), text);
         let place = |d: Difference| locator.problem(d.field, d.what).to_string();
-        let (spec, counted) = (&scenario.spec, OnceCell::new());
-        let triggers = || counted.get_or_init(Triggers::default);
+        let spec = &scenario.spec;
         let compare = |ran: &RunResult| -> (Vec<_>, Vec<_>) {
             let is_tolerated = |difference: &Difference| {
                 !options.strict
                     && ran.outcome.as_ref().is_some_and(|o| scenario.tolerates(difference, o, seed_run::binary()))
             };
-            findings::compare(&scenario, ran, triggers()).into_iter().partition(is_tolerated)
+            findings::differences(&scenario, ran).into_iter().partition(is_tolerated)
         };
-        let twins = compares.then(|| seed_run::twins_of(spec)).flatten();
-        let (ran, diagram_written) = run_and_compare(
-            spec,
-            &scenario.name,
-            Some(file),
-            &options.shown,
-            |shown| {
-                let (ran, triggers) = seed_run::count(spec, shown);
-                counted.get_or_init(|| triggers);
-                ran
-            },
-            |ran| compare(ran).1.into_iter().map(place).collect(),
-            twins.as_ref(),
-        );
+        let twins = options.zookeeper.then(|| seed_run::twins_of(spec)).flatten();
+        let misses = |ran: &RunResult| compare(ran).1.into_iter().map(place).collect();
+        let (ran, diagram_written) =
+            run_with_output(spec, &scenario.name, Some(file), &options.shown, false, misses, twins.as_ref());
         let (tolerated, differences) = compare(&ran);
         let tolerated = tolerated
             .into_iter()
@@ -93,8 +75,7 @@ impl ScenarioRun {
             name: scenario.name.clone(),
             differences: differences.into_iter().map(place).collect(),
             idle_faults: ran.outcome.iter().flat_map(|outcome| scenario.idle(outcome)).map(place).collect(),
-            notes: notes(&scenario, text, &ran).map(place).chain(tolerated).collect(),
-            cases: triggers().iter().filter(|(kind, ..)| *kind == TriggerKind::Case).map(|(_, name, _)| name).collect(),
+            notes: notes(&scenario, &ran).map(place).chain(tolerated).collect(),
             ran,
             diagram_written,
             twins,
@@ -111,14 +92,7 @@ impl ScenarioRun {
         let note = (!self.notes.is_empty()).then(|| self.notes.join("\n"));
         let replayed =
             report::Replayed { differences: self.differences.clone(), idle_faults: self.idle_faults.clone(), note };
-        report::json_with_cases(
-            &self.ran,
-            self.ran.spec.mutant.as_deref(),
-            Some(&self.file),
-            Some(replayed),
-            Some(&self.cases),
-            self.twins.as_ref(),
-        )
+        report::json(&self.ran, Some(&self.file), Some(replayed), self.twins.as_ref())
     }
 
     /// Returns the result with the story of the run.
@@ -127,7 +101,7 @@ impl ScenarioRun {
     }
 
     fn text_as(&self, name: &str) -> String {
-        report::text_of(Some(name), &self.ran, !self.differences.is_empty(), None)
+        report::text(Some(name), &self.ran, !self.differences.is_empty(), None)
             + &self.twins_text()
             + &self.comparison()
     }

@@ -1,22 +1,18 @@
 //! Executes one simulated run and turns every outcome, including a panic, into a result.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
 use std::panic::{self, AssertUnwindSafe};
-use std::sync::{Mutex, OnceLock};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use quorate_core::mutant::Planted;
 use quorate_sim::check::{Checks, ReplyCounts};
-use quorate_sim::generate::Version;
 use quorate_sim::internal::{Comparison, compare_with_zookeeper, run_compared};
 use quorate_sim::report::exercised::Exercised;
 use quorate_sim::report::story::{Story, StoryCheck};
 use quorate_sim::scenario::{DETERMINISM, Expect, Scenario, VERSION, verdict_of};
 use quorate_sim::trigger::Triggers;
 use quorate_sim::{Check, Options, Outcome, RunSpec, Verdict, Violation};
-
-pub use crate::args::Connections;
 
 /// The invariants that are still checked after the faults have exceeded the fault model.
 pub(crate) const CHECKED_OUTSIDE_FAULT_MODEL: [&str; 3] = ["U2", "U6", "U7"];
@@ -35,18 +31,6 @@ pub fn quiet_panics() {
     panic::set_hook(Box::new(|info| {
         LAST_PANIC.with(|last| *last.borrow_mut() = Some(info.to_string()));
     }));
-}
-
-/// Says that `option` has no effect, once for all the runs of a command.
-fn note_no_effect(option: &'static str, reason: &str) {
-    static NOTED: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
-    if NOTED.lock().is_ok_and(|mut noted| noted.insert(option)) {
-        eprintln!("note: {option} has no effect: {reason}");
-    }
-}
-
-pub(crate) fn note_typed_connections(option: &'static str) {
-    note_no_effect(option, "servers always decode the bytes that they receive");
 }
 
 /// Returns the digest that identifies this binary in recordings, or 0 if the binary cannot be read.
@@ -80,9 +64,32 @@ pub struct RunResult {
     pub story: Story,
     /// The ids of the invariants that the run exercised.
     pub exercised: Vec<&'static str>,
+    /// How often the run triggered each rule, knob, exception and case.
+    pub triggers: Triggers,
+    /// The comparison with a twin, if this is a production run.
+    pub twins: Option<Comparison>,
 }
 
 impl RunResult {
+    /// Returns a result without an outcome or counts.
+    pub(crate) fn empty(spec: &RunSpec) -> Self {
+        Self {
+            seed: spec.seed,
+            spec: spec.clone(),
+            verdict: Verdict::Pass.name(),
+            outcome: None,
+            violation: None,
+            reads: 0,
+            writes: 0,
+            judged: ReplyCounts::default(),
+            took: Duration::ZERO,
+            story: Story::default(),
+            exercised: Vec::new(),
+            triggers: Triggers::default(),
+            twins: None,
+        }
+    }
+
     /// Returns whether the run failed. An inconclusive run does not count as failed.
     #[must_use]
     pub fn failed(&self) -> bool {
@@ -108,30 +115,11 @@ pub fn run(spec: &RunSpec, trace: Option<&mut dyn FnMut(&str)>, record: bool) ->
 /// Runs `spec` with the given output options. If `spec.checks.twice` is set, repeats the run and reports a violation
 /// unless the run digests match.
 pub fn run_with_options(spec: &RunSpec, options: Options<'_>) -> RunResult {
-    count(spec, options).0
-}
-
-/// Like [`run_with_options`], and also returns what the run has triggered.
-pub(crate) fn count(spec: &RunSpec, options: Options<'_>) -> (RunResult, Triggers) {
-    let mut counted = Counted::default();
-    (run_counted(spec, options, &mut counted), counted.0)
-}
-
-/// What a run has triggered, and its comparison with a twin if it is a production run.
-pub(crate) type Counted = (Triggers, Option<Comparison>);
-
-fn run_counted(spec: &RunSpec, options: Options<'_>, counted: &mut Counted) -> RunResult {
-    if spec.network.typed {
-        note_typed_connections(r#"the scenario key "typed""#);
-    }
-    if spec.setting("tolerates_stalls") == Some(0) {
-        note_no_effect(r#"the setting "tolerates_stalls""#, "every server applies commits ahead of its own disk");
-    }
-    let mut ran = once(spec, options, counted);
+    let mut ran = once(spec, options);
     if !spec.checks.twice || ran.failed() {
         return ran;
     }
-    let again = once(spec, Options::default(), &mut Counted::default());
+    let again = once(spec, Options::default());
     let digest = |ran: &RunResult| ran.outcome.as_ref().map_or(0, |o| o.digest);
     let (first, second) = (digest(&ran), digest(&again));
     ran.took += again.took;
@@ -149,33 +137,9 @@ fn run_counted(spec: &RunSpec, options: Options<'_>, counted: &mut Counted) -> R
     ran
 }
 
-/// Runs `spec`, and again if `twice` is set. Returns the first result, marked as nondeterministic if the second differs.
-/// `connections` has no effect.
-pub fn run_in_modes(spec: &RunSpec, connections: Connections, twice: bool, options: Options<'_>) -> RunResult {
-    count_in_modes(spec, connections, twice, options).0
-}
-
-/// Like [`run_in_modes`], and also returns what the first run has triggered.
-pub(crate) fn count_in_modes(
-    spec: &RunSpec,
-    connections: Connections,
-    twice: bool,
-    options: Options<'_>,
-) -> (RunResult, Counted) {
-    if connections != Connections::Encoded {
-        note_typed_connections("--connections");
-    }
-    let mut counted = Counted::default();
-    let mut ran = run_counted(spec, options, &mut counted);
-    if twice && ran.verdict != DETERMINISM {
-        compare(&mut ran, &run(spec, None, false));
-    }
-    (ran, counted)
-}
-
 /// Marks `ran` as nondeterministic if `again` differs. That verdict replaces any other, because a result that cannot be
 /// reproduced proves nothing.
-fn compare(ran: &mut RunResult, again: &RunResult) {
+pub(crate) fn compare(ran: &mut RunResult, again: &RunResult) {
     let text = |r: &RunResult| match &r.outcome {
         Some(o) => format!("{}, digest {:#018x}", r.verdict, o.digest),
         None => format!("{} ({})", r.verdict, r.violation.as_ref().map_or("", |v| &v.text)),
@@ -188,10 +152,10 @@ fn compare(ran: &mut RunResult, again: &RunResult) {
     }
 }
 
-fn once(spec: &RunSpec, options: Options<'_>, counted: &mut Counted) -> RunResult {
+fn once(spec: &RunSpec, options: Options<'_>) -> RunResult {
     let Options { mut trace, record, reach, tail, messages, mut picture, .. } = options;
     let began = Instant::now();
-    LAST_PANIC.with(|last| *last.borrow_mut() = None);
+    LAST_PANIC.set(None);
     let result = panic::catch_unwind(AssertUnwindSafe(|| {
         // The recorders come first, so that they also see the event that violates an invariant.
         let mut all = ((StoryCheck::new(spec), Exercised::new(spec)), Checks::new(spec));
@@ -205,8 +169,7 @@ fn once(spec: &RunSpec, options: Options<'_>, counted: &mut Counted) -> RunResul
         let trace: Option<&mut dyn FnMut(&str)> = if traced { Some(&mut line) } else { None };
         let picture = picture.as_deref_mut();
         let options = Options { trace, record, reach, tail, messages, picture, between: None };
-        let (outcome, triggers, comparison) = run_compared(spec, check, options);
-        *counted = (triggers, comparison);
+        let (mut outcome, triggers, twins) = run_compared(spec, check, options);
         let ((story, exercised), checks) = all;
         let mut story = story.story(outcome.end_ms);
         story
@@ -214,53 +177,32 @@ fn once(spec: &RunSpec, options: Options<'_>, counted: &mut Counted) -> RunResul
             .iter_mut()
             .filter(|_| !outcome.outside)
             .for_each(|why| *why += "; the checks have resumed");
-        (story, exercised.invariants(spec), outcome, checks.tally(), checks.judged().clone())
+        // The simulator catches server panics itself, but only the panic hook knows the source location.
+        let place = LAST_PANIC.take();
+        if let (Some(v), Some(place)) = (outcome.violation.as_mut().filter(|v| v.invariant == "panic"), place) {
+            v.text = place;
+        }
+        let tally = checks.tally();
+        RunResult {
+            verdict: verdict_of(&outcome),
+            violation: outcome.violation.clone(),
+            outcome: Some(outcome),
+            reads: tally.reads,
+            writes: tally.writes,
+            judged: checks.judged().clone(),
+            story,
+            exercised: exercised.invariants(spec),
+            triggers,
+            twins,
+            ..RunResult::empty(spec)
+        }
     }));
-    let took = began.elapsed();
-    match result {
-        Ok((story, exercised, mut outcome, tally, judged)) => {
-            // The simulator catches server panics itself, but only the panic hook knows the source location.
-            let place = LAST_PANIC.with(|last| last.borrow_mut().take());
-            if let (Some(v), Some(place)) = (outcome.violation.as_mut().filter(|v| v.invariant == "panic"), place) {
-                v.text = place;
-            }
-            let (verdict, violation) = (verdict_of(&outcome), outcome.violation.clone());
-            let (reads, writes) = (tally.reads, tally.writes);
-            RunResult {
-                seed: spec.seed,
-                spec: spec.clone(),
-                verdict,
-                violation,
-                outcome: Some(outcome),
-                reads,
-                writes,
-                judged,
-                took,
-                story,
-                exercised,
-            }
-        }
-        Err(_) => {
-            let text =
-                LAST_PANIC.with(|last| last.borrow_mut().take()).unwrap_or_else(|| "panic without a message".into());
-            let violation = Violation { invariant: "panic", at_ms: 0, node: None, text, earlier: None };
-            let violation = Some(violation);
-            let judged = ReplyCounts::default();
-            RunResult {
-                seed: spec.seed,
-                spec: spec.clone(),
-                verdict: "panic",
-                outcome: None,
-                violation,
-                reads: 0,
-                writes: 0,
-                story: Story::default(),
-                exercised: Vec::new(),
-                judged,
-                took,
-            }
-        }
-    }
+    let ran = result.unwrap_or_else(|_| {
+        let text = LAST_PANIC.take().unwrap_or_else(|| "panic without a message".into());
+        let violation = Violation { invariant: "panic", at_ms: 0, node: None, text, earlier: None };
+        RunResult { verdict: "panic", violation: Some(violation), ..RunResult::empty(spec) }
+    });
+    RunResult { took: began.elapsed(), ..ran }
 }
 
 /// Returns what `spec` costs its clients on Quorate and on the model of ZooKeeper, or says why that is not known.
@@ -270,14 +212,9 @@ pub(crate) fn twins_of(spec: &RunSpec) -> Option<Comparison> {
     compare_with_zookeeper(spec).map_err(note).ok()
 }
 
-/// Like [`generate`], with the default generator.
-pub fn spec_of(seed: u64, mutant: Option<&str>) -> Result<RunSpec, String> {
-    generate(Version::default(), seed, mutant)
-}
-
 /// Returns the spec of a seed, optionally with a planted bug. Fails if this build cannot enable that bug.
-pub fn generate(version: Version, seed: u64, mutant: Option<&str>) -> Result<RunSpec, String> {
-    let mut spec = RunSpec::generated(version, seed);
+pub fn spec_of(seed: u64, mutant: Option<&str>) -> Result<RunSpec, String> {
+    let mut spec = RunSpec::from_seed(seed);
     if let Some(id) = mutant {
         can_plant(id)?;
         spec.mutant = Some(id.to_string());
@@ -300,12 +237,13 @@ pub fn can_plant(id: &str) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::SimExit;
+    use quorate_support::exit::SimExit;
 
     #[test]
     fn two_runs_that_differ_are_a_failure() {
         let spec = spec_of(3, None).unwrap();
-        let mut ran = run_in_modes(&spec, Connections::default(), true, Options::default());
+        let mut ran = run(&spec, None, false);
+        compare(&mut ran, &run(&spec, None, false));
         assert_eq!(ran.verdict, "pass");
         let other = run(&spec_of(4, None).unwrap(), None, false);
         compare(&mut ran, &other);

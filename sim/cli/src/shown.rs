@@ -12,28 +12,17 @@ use crate::conclusion::Conclusion;
 use crate::picture;
 use crate::seed_run::{self, RunResult};
 
-/// Calls `run` with the requested trace and diagram output. Returns the result, and `false` if the diagram could not be
+/// Runs `spec` with the requested trace and diagram. Returns the result, and `false` if the diagram could not be
 /// written.
 ///
-/// `file` is the scenario file that `spec` came from, or `None` for a plain seed.
-pub fn run_with_output(
+/// `file` is the scenario file that `spec` came from, or `None` for a plain seed. `misses` tells the diagram which
+/// expectations the run misses, and `twins` what it costs on ZooKeeper.
+pub(crate) fn run_with_output(
     spec: &RunSpec,
     name: &str,
     file: Option<&Path>,
     shown: &TraceOptions,
-    run: impl FnOnce(Options<'_>) -> RunResult,
-) -> (RunResult, bool) {
-    run_and_compare(spec, name, file, shown, run, |_| Vec::new(), None)
-}
-
-/// Like [`run_with_output`]. `misses` tells the diagram which expectations the run misses, and `twins` what it
-/// costs on ZooKeeper.
-pub(crate) fn run_and_compare(
-    spec: &RunSpec,
-    name: &str,
-    file: Option<&Path>,
-    shown: &TraceOptions,
-    run: impl FnOnce(Options<'_>) -> RunResult,
+    reach: bool,
     misses: impl FnOnce(&RunResult) -> Vec<String>,
     twins: Option<&Comparison>,
 ) -> (RunResult, bool) {
@@ -43,7 +32,8 @@ pub(crate) fn run_and_compare(
     }
     let mut picture = shown.html.as_ref().map(|_| Picture::default());
     let trace = shown.trace.then_some(&mut line as &mut dyn FnMut(&str));
-    let ran = run(Options { trace, messages: shown.messages, picture: picture.as_mut(), ..Options::default() });
+    let options = Options { trace, reach, messages: shown.messages, picture: picture.as_mut(), ..Options::default() };
+    let ran = seed_run::run_with_options(spec, options);
     let written = picture.zip(shown.html.as_ref()).is_none_or(|(mut picture, html)| {
         let mut about = picture::DiagramInfo::of_run(name, spec, file, &ran);
         about.story_sections.extend(twins.map(|twins| ("twins", crate::twins::lines(twins))));
@@ -55,15 +45,10 @@ pub(crate) fn run_and_compare(
 }
 
 /// Runs `spec` again and writes its diagram next to the scenario `file`. Returns `false` if the write failed.
-#[must_use]
-pub fn write_diagram(spec: &RunSpec, file: &Path) -> bool {
-    write_diagram_of(spec, file, None)
-}
-
-/// Like [`write_diagram`]. `missed` names the expectations of the file that the run misses.
-pub(crate) fn write_diagram_of(spec: &RunSpec, file: &Path, missed: Option<&str>) -> bool {
+/// `missed` names the expectations of the file that the run misses.
+pub(crate) fn write_diagram(spec: &RunSpec, file: &Path, missed: Option<&str>) -> bool {
     let name = file.file_stem().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
     let only = TraceOptions { trace: false, messages: false, html: Some(file.with_extension("html")) };
     let misses = |_: &RunResult| missed.into_iter().map(String::from).collect();
-    run_and_compare(spec, &name, Some(file), &only, |options| seed_run::run_with_options(spec, options), misses, None).1
+    run_with_output(spec, &name, Some(file), &only, false, misses, None).1
 }

@@ -3,8 +3,6 @@
 use std::path::Path;
 
 use quorate_sim::RunSpec;
-use quorate_sim::exhaust::Choices;
-use quorate_sim::generate::Version;
 use quorate_sim::internal::planted;
 use quorate_sim::scenario::{self, Expect, Problem, Scenario, VERSION};
 use quorate_support::encoding::as_utf8;
@@ -21,7 +19,7 @@ pub fn file(path: &Path, mutant: Option<&str>) -> Result<Scenario, String> {
     read(path, &contents(path)?, mutant).map(|(scenario, _)| scenario)
 }
 
-/// Reads a scenario file, a choice list or a recording, and converts text to UTF-8.
+/// Reads a scenario file or a recording, and converts text to UTF-8.
 pub(crate) fn contents(path: &Path) -> Result<Vec<u8>, String> {
     let limit_of =
         |start: &[u8]| if crate::recording::replay::is_recording(start) { Limit::RECORDING } else { Limit::SCENARIO };
@@ -51,11 +49,6 @@ pub(crate) fn parse<'a>(path: &Path, bytes: &'a [u8]) -> Result<(Scenario, &'a s
         return Err(format!("{name}: this is a server recording, not a scenario; use `quorate sim replay`"));
     }
     let text = scenario::text(&name, bytes).map_err(|problem| problem.to_string())?;
-    if Choices::claims(text) {
-        return Err(format!(
-            "{name}: this is a choice list from `quorate sim exhaust`, not a scenario; use `quorate sim replay`"
-        ));
-    }
     // Callers start the message with "error: ", so the further lines get that prefix here.
     let scenario =
         Scenario::parse_all(&name, text).map_err(|problems| problems.to_string().replace('\n', "\nerror: "))?;
@@ -67,15 +60,6 @@ pub(crate) fn parse<'a>(path: &Path, bytes: &'a [u8]) -> Result<(Scenario, &'a s
 /// # Errors
 /// Fails for the same reasons as [`file()`].
 pub fn seed_or_file(text: &str, mutant: Option<&str>) -> Result<Scenario, String> {
-    generated_or_file(None, text, mutant)
-}
-
-/// Like [`seed_or_file`], with the value of `--generator`.
-pub(crate) fn generated_or_file(
-    version: Option<Version>,
-    text: &str,
-    mutant: Option<&str>,
-) -> Result<Scenario, String> {
     // A file takes precedence over a commit hash of the same spelling.
     let commit = || args::seed_or_commit(text).ok().filter(|_| !Path::new(text).exists());
     let Some(seed) = args::seed(text).ok().or_else(commit) else {
@@ -83,12 +67,9 @@ pub(crate) fn generated_or_file(
         if matches!(path.try_exists(), Ok(false)) && !text.contains(['.', '/']) {
             return Err(format!("{text:?} is neither a seed (such as 7 or 0x7) nor an existing file"));
         }
-        if version.is_some() {
-            return Err(format!("{text}: --generator applies only to a seed; a file has the key \"generator\""));
-        }
         return file(path, mutant);
     };
-    let spec: RunSpec = seed_run::generate(version.unwrap_or_default(), seed, mutant)?;
+    let spec: RunSpec = seed_run::spec_of(seed, mutant)?;
     let name = mutant.map_or_else(|| format!("seed-{seed}"), |id| format!("{id}-seed-{seed}"));
     Ok(Scenario { name, note: String::new(), version: VERSION.into(), binary: 0, spec, expect: Expect::default() })
 }

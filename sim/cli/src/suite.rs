@@ -7,7 +7,6 @@ use std::sync::mpsc;
 use std::time::Instant;
 use std::{fs, thread};
 
-use quorate_sim::exhaust::Choices;
 use quorate_sim::report::plain_text;
 use quorate_support::exit::SimExit;
 use quorate_support::output::{print, print_line, usage};
@@ -22,14 +21,11 @@ use crate::campaign::{Settings, Summary};
 use crate::ci::{Case, Results, Status};
 use crate::scenario_run::ScenarioRun;
 use crate::twins::Totals;
-use crate::{exhaust, recording, report};
+use crate::{recording, report};
 
 /// What a worker made of one file.
 enum Outcome {
     Ran(Box<ScenarioRun>),
-    /// A choice list from `quorate sim exhaust`, with its text. It prints its own result, so the main thread replays
-    /// it.
-    Choices(String),
     /// A file in a directory that is known not to be a scenario, with the reason.
     Skipped(&'static str),
     Invalid(String),
@@ -92,7 +88,7 @@ fn other_kind(bytes: &[u8]) -> Option<&'static str> {
     }
 }
 
-fn replay_file(file: &Path, named: bool, options: &Replay, compares: bool) -> Outcome {
+fn replay_file(file: &Path, named: bool, options: &Replay) -> Outcome {
     let name = file.display();
     // Reading a pipe that happens to be in a directory would never end.
     if !named && fs::metadata(file).is_ok_and(|meta| !meta.is_file()) {
@@ -108,12 +104,7 @@ fn replay_file(file: &Path, named: bool, options: &Replay, compares: bool) -> Ou
     if let Some(kind) = other_kind(&bytes).filter(|_| !named) {
         return Outcome::Skipped(kind);
     }
-    match std::str::from_utf8(&bytes).ok().filter(|text| Choices::claims(text)) {
-        Some(_) if compares => Outcome::Invalid(format!("{name}: --zookeeper does not apply to a list of choices")),
-        Some(text) => Outcome::Choices(text.to_owned()),
-        None => ScenarioRun::new(file, &bytes, options, compares)
-            .map_or_else(Outcome::Invalid, |run| Outcome::Ran(Box::new(run))),
-    }
+    ScenarioRun::new(file, &bytes, options).map_or_else(Outcome::Invalid, |run| Outcome::Ran(Box::new(run)))
 }
 
 /// The results of the files that have been replayed so far.
@@ -122,19 +113,18 @@ pub(crate) struct Suite<'a> {
     began: Instant,
     cases: Vec<Case>,
     totals: Summary,
-    twins: Option<Totals>,
     exit: SimExit,
 }
 
 impl<'a> Suite<'a> {
     pub(crate) fn new(options: &'a Replay) -> Self {
         let totals = Summary::new(Settings { mutant: options.mutant.clone(), ..Settings::default() }, None);
-        Self { options, began: Instant::now(), cases: Vec::new(), totals, twins: None, exit: SimExit::Clean }
+        Self { options, began: Instant::now(), cases: Vec::new(), totals, exit: SimExit::Clean }
     }
 
     pub(crate) fn add_run(&mut self, run: &ScenarioRun) {
-        self.totals.add(&run.ran, &run.ran.spec, None);
-        run.twins.iter().for_each(|twins| Totals::join(&mut self.twins, &Totals::of(twins)));
+        self.totals.add(&run.ran, None);
+        run.twins.iter().for_each(|twins| Totals::join(&mut self.totals.twins, &Totals::of(twins)));
         self.cases.push(run.case());
         self.exit = self.exit.worse(run.exit());
     }
@@ -142,35 +132,23 @@ impl<'a> Suite<'a> {
     /// Records and prints the outcome of one file.
     fn add(&mut self, file: &Path, outcome: Outcome) {
         let (name, as_json) = (file.display().to_string(), self.options.json);
-        let (exit, case) = match outcome {
+        match outcome {
             Outcome::Ran(run) => {
                 print(&if as_json { run.json() } else { run.brief_text() });
-                return self.add_run(&run);
-            }
-            Outcome::Choices(text) => {
-                if !as_json {
-                    print(&format!("{}: ", plain_text(&name)));
-                }
-                let exit = exhaust::replay_file(file, self.options, &text);
-                let (status, result) =
-                    if exit == SimExit::Clean { (Status::Passed, "passed") } else { (Status::Failed, "failed") };
-                let message = if exit == SimExit::Clean { String::new() } else { format!("exit code {}", exit as u8) };
-                (exit, Case { message, file: Some(file.into()), ..Case::new(name, status, result) })
+                self.add_run(&run);
             }
             Outcome::Skipped(why) => {
                 let line = json!({"file": name, "skipped": why}).to_string();
                 print_line(&if as_json { line } else { format!("{}: skipped, {why}", plain_text(&name)) });
-                (SimExit::Clean, Case { message: why.into(), ..Case::new(name, Status::Skipped, "skipped") })
+                self.cases.push(Case { message: why.into(), ..Case::new(name, Status::Skipped, "skipped") });
             }
             Outcome::Invalid(message) => {
                 if as_json {
                     print_line(&json!({"file": name, "error": message}).to_string());
                 }
-                return self.add_invalid(file, message);
+                self.add_invalid(file, message);
             }
-        };
-        self.exit = self.exit.worse(exit);
-        self.cases.push(case);
+        }
     }
 
     /// Records a file that cannot be replayed, and prints the reason.
@@ -231,8 +209,6 @@ impl<'a> Suite<'a> {
             exit,
             cases: self.cases,
             of_files: true,
-            coverage: None,
-            twins: self.twins,
             totals: &self.totals,
         };
         if results.write(&self.options.reports) { exit } else { exit.worse(SimExit::Usage) }
@@ -240,7 +216,7 @@ impl<'a> Suite<'a> {
 }
 
 /// Replays several files, and prints their results in order.
-pub(crate) fn replay(options: &Replay, compares: bool) -> SimExit {
+pub(crate) fn replay(options: &Replay) -> SimExit {
     if options.shown.trace || options.shown.html.is_some() {
         return usage("--trace and --html show one run: name one file, or use --html-report for a page about all");
     }
@@ -259,7 +235,7 @@ pub(crate) fn replay(options: &Replay, compares: bool) -> SimExit {
                 while !stop.is_set() {
                     let index = next.fetch_add(1, Ordering::Relaxed);
                     let Some((file, named)) = files.get(index) else { break };
-                    let _ = send.send((index, replay_file(file, *named, options, compares)));
+                    let _ = send.send((index, replay_file(file, *named, options)));
                 }
             });
         }

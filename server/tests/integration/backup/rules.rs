@@ -8,14 +8,13 @@ use quorate_core::ids::{SessionId, Zxid};
 use quorate_core::wire::records::op;
 use quorate_core::wire::txn::{Txn, TxnHeader, encode_record};
 use quorate_core::wire::txnlog;
-use quorate_sim::generate::Version;
 use quorate_sim::{Checks, RunSpec, Verdict, run};
 use serde_json::json;
 
 #[test]
 fn simulated_runs_restore_a_backup() {
     let restores = |seed| {
-        let spec = RunSpec::generated(Version::default(), seed);
+        let spec = RunSpec::from_seed(seed);
         let mut checks = Checks::new(&spec);
         let outcome = run(&spec, &mut checks, Default::default());
         assert_eq!(outcome.verdict, Verdict::Pass, "{:?}", outcome.violation);

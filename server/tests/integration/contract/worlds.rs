@@ -39,7 +39,6 @@ impl World for Simulated {
     fn run(&mut self, seed: u64, machines: Vec<Rule>) -> Facts {
         let mut spec = RunSpec { seed, ..RunSpec::default() };
         spec.topology.voters = machines.len() as u32;
-        spec.set_setting("generator", 3).expect("a setting");
         spec.topology.clients = 0;
         // The delays range from negligible to longer than a whole burst takes to send.
         let mean_us = [20, 300, 4000][seed as usize % 3];

@@ -68,13 +68,9 @@ fn a_resumed_campaign_keeps_its_failures_and_refuses_other_options() {
     assert_error(&run_sim(&["fuzz", "--no-floors", "--resume", &file]), 2, "settings.scenario differs");
     assert_eq!(read(&file), before);
 
-    let generated = dir.file("generated.json");
-    sim_succeeds(&["fuzz", "--seeds", "0..1", "--resume", &generated]);
-    assert_error(&run_sim(&["fuzz", "--generator", "2", "--resume", &generated]), 2, "generator differs");
     let earlier = dir.file("earlier.json");
-    sim_succeeds(&["fuzz", "--seeds", "0..1", "--generator", "2", "--resume", &earlier]);
-    sim_succeeds(&["fuzz", "--seeds", "0..1", "--resume", &earlier]);
-    assert_eq!(read(&earlier).unwrap()["generator"], 2, "a campaign keeps its generator");
+    std::fs::copy(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/releases/0.4.0/campaign.json"), &earlier).unwrap();
+    assert_error(&run_sim(&["fuzz", "--resume", &earlier]), 2, "its seeds give other runs in this one");
     let notes = write(&dir.join("notes.txt"), "{}");
     assert_error(&run_sim(&["fuzz", "--resume", &notes]), 2, "not a campaign summary");
     assert_eq!(read(&notes), Some(json!({})));

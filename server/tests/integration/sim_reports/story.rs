@@ -1,6 +1,5 @@
 //! The story of a run: outages, writes and sessions, as text and as JSON.
 
-use quorate_sim::generate::Version;
 use quorate_sim::report::exercised::{Exercised, RULES};
 use quorate_sim::report::story::{Disruption, OutageReason, StoryBuilder, StoryCheck, StoryEvent as E};
 use quorate_sim::{Checks, Options, RunSpec};
@@ -85,7 +84,7 @@ fn restoring_every_disk_from_a_backup_loses_acknowledged_writes() {
 #[test]
 fn collecting_the_story_does_not_change_a_run_and_agrees_with_the_checks() {
     for seed in 1..4 {
-        let spec = RunSpec::generated(Version::default(), seed);
+        let spec = RunSpec::from_seed(seed);
         let plain = quorate_sim::run(&spec, &mut Checks::new(&spec), Options::default());
         let mut all = ((StoryCheck::new(&spec), Exercised::new(&spec)), Checks::new(&spec));
         assert_eq!(quorate_sim::run(&spec, &mut all, Options::default()), plain);

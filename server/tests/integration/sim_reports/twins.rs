@@ -85,15 +85,3 @@ fn production_seeds_pass() {
     }
 }
 
-#[test]
-fn production_needs_generator_3() {
-    let dir = TempDir::new("production-generator");
-    let file = write(&dir.join("a.json"), &example_with(&json!({"generator": 2})));
-    for (arguments, advice) in [
-        (&["replay", &file][..], r#"needs "generator": 3"#),
-        (&["fuzz", "--kind", "production", "--generator", "2"], "use --generator 3"),
-    ] {
-        let out = run_sim(arguments);
-        assert!(out.status.code() == Some(2) && output_text(&out).contains(advice), "{out:?}");
-    }
-}

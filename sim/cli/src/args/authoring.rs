@@ -1,4 +1,4 @@
-//! The arguments of `quorate sim new`, `schema`, `convert` and `renew`.
+//! The arguments of `quorate sim new`, `convert` and `renew`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -13,13 +13,6 @@ pub struct New {
     #[arg(value_name = "FILE")]
     pub file: Option<PathBuf>,
 }
-
-/// The arguments of `quorate sim schema`.
-#[derive(Debug, Args)]
-#[command(
-    after_help = "Examples:\n  quorate sim schema > schema.json    then add \"$schema\": \"schema.json\" to a scenario"
-)]
-pub struct Schema {}
 
 /// The arguments of `quorate sim convert`.
 #[derive(Debug, Args)]

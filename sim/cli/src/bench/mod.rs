@@ -8,10 +8,10 @@ mod measure;
 
 use std::fmt::Write as _;
 
+use quorate_support::exit::SimExit;
 use quorate_support::output::print;
 use serde::Serialize;
 
-use crate::SimExit;
 use crate::args::SimBench;
 
 type Measurement = fn(&SimBench) -> Result<Vec<Row>, String>;
@@ -96,9 +96,6 @@ pub fn bench(options: &SimBench) -> SimExit {
         eprintln!("error: unknown measurement {name:?}; valid names: {}", names.join(" "));
         return SimExit::Usage;
     }
-    if options.typed {
-        crate::seed_run::note_typed_connections("--typed");
-    }
     let mut rows = Vec::new();
     for (name, measure) in MEASUREMENTS {
         if !options.only.is_empty() && !options.only.iter().any(|only| only == name) {
@@ -143,12 +140,11 @@ mod tests {
             voters: 3,
             servers: 300,
             json: false,
-            typed: false,
             check: false,
         });
         assert!(many.unwrap()[0].name.starts_with("300 servers"), "server ids above 255 must work");
         // With 31 voters the configuration text is large enough to be shared between election notifications.
-        let options = SimBench { only: Vec::new(), voters: 31, servers: 50, json: false, typed: false, check: false };
+        let options = SimBench { only: Vec::new(), voters: 31, servers: 50, json: false, check: false };
         let rows = measure::scale(&options).unwrap();
         assert!(rows[0].name.starts_with("31 voters"), "{rows:?}");
         assert!(rows.iter().all(|r| r.value > 0.0 && r.held != Some(false)), "{rows:?}");

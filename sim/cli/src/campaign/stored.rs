@@ -4,11 +4,12 @@ use std::path::Path;
 
 use quorate_sim::scenario::Problem;
 use quorate_support::input::{self, Limit};
+use serde_json::Value;
 
-use super::{Coverage, SCHEMA, Settings, Summary};
+use super::{SCHEMA, Settings, Summary};
 
 /// Reads a report. A file holds either the summary alone or the output of `fuzz --json`, which ends with the summary.
-pub(crate) fn read(file: &Path) -> Result<(Summary, Coverage), String> {
+pub(crate) fn read(file: &Path) -> Result<Summary, String> {
     let name = file.display().to_string();
     parse(&name, &input::read_text(file, Limit::REPORT).map_err(|e| format!("{name}: {e}"))?)
 }
@@ -28,7 +29,7 @@ fn last_value(text: &str) -> usize {
     last
 }
 
-fn parse(name: &str, text: &str) -> Result<(Summary, Coverage), String> {
+fn parse(name: &str, text: &str) -> Result<Summary, String> {
     const EXPECTED: &str = "expected a report written by `quorate sim fuzz --report FILE`";
     if text.trim().is_empty() {
         return Err(format!("{name}: the file is empty; {EXPECTED}"));
@@ -38,24 +39,34 @@ fn parse(name: &str, text: &str) -> Result<(Summary, Coverage), String> {
     let own = "\n".repeat(text[..begins].matches('\n').count()) + &text[begins..];
     let unreadable = |e| Problem::unreadable(name, &own, &e).to_string();
     let invalid = |field: &str, what: String| Problem::at(name, &own, field, what).to_string();
-    let value: serde_json::Value = serde_json::from_str(&own).map_err(unreadable)?;
+    let value: Value = serde_json::from_str(&own).map_err(unreadable)?;
     if value["kind"] != "campaign" {
         return Err(invalid("kind", format!("not a campaign summary; {EXPECTED}")));
     }
-    if value["schema"] != SCHEMA {
-        return Err(invalid(
-            "schema",
-            format!("version {} is not supported; this build reads version {SCHEMA}", value["schema"]),
-        ));
-    }
-    let summary: Summary = serde_json::from_str(&own).map_err(unreadable)?;
+    let summary: Summary = if value["schema"] == SCHEMA {
+        serde_json::from_str(&own).map_err(unreadable)?
+    } else if value["schema"] == 1 {
+        serde_json::from_value(upgrade(value)).map_err(|e| format!("{name}: {e}"))?
+    } else {
+        let what = format!("version {} is not supported; this build reads versions 1 to {SCHEMA}", value["schema"]);
+        return Err(invalid("schema", what));
+    };
     summary.consistent().map_err(|(field, what)| invalid(field, what))?;
-    let coverage: Coverage = serde_json::from_str(&own).map_err(unreadable)?;
-    let known: serde_json::Value = serde_json::from_str(&summary.json_with(Some(&coverage))).unwrap_or_default();
-    match value.as_object().into_iter().flatten().find(|(key, _)| known.get(key).is_none()) {
-        Some((key, _)) => Err(invalid(key, format!("unknown field `{}`", key.escape_debug()))),
-        None => Ok((summary, coverage)),
+    Ok(summary)
+}
+
+/// Upgrades a report of schema 1. Its generator decided what its seeds mean, as the version does now, so it becomes a
+/// part of the version.
+fn upgrade(mut report: Value) -> Value {
+    report["schema"] = SCHEMA.into();
+    let generator = report.as_object_mut().and_then(|fields| fields.remove("generator")).unwrap_or(1.into());
+    if let Some(settings) = report["settings"].as_object_mut() {
+        settings.remove("connections");
+        if let Some(Value::String(version)) = settings.get_mut("version") {
+            *version += &format!(" (generator {generator})");
+        }
     }
+    report
 }
 
 /// Returns a setting that shows two reports to be of different campaigns. Shards must also split the same seeds.
@@ -82,11 +93,11 @@ mod tests {
         (report.seeds, report.runs, report.pass) = (vec![Span { from: 0, to: 50 }], 50, 50);
         report.finish();
         let line = report.json();
-        let value: serde_json::Value = serde_json::from_str(&line).unwrap();
+        let value: Value = serde_json::from_str(&line).unwrap();
         let pretty = serde_json::to_string_pretty(&value).unwrap();
         let (noisy, several) = (format!("5 of 7 runs\n{line}\n"), format!("{{\n\"seed\":7\n}}\n{pretty}\n"));
         for text in [line.clone(), format!("{{\"seed\":7}}\n{line}\n"), pretty.clone(), noisy, several] {
-            assert_eq!(parse("r", &text), Ok((report.clone(), Coverage::default())), "{text}");
+            assert_eq!(parse("r", &text), Ok(report.clone()), "{text}");
         }
         for (from, to, expected) in [
             ("\"commits\": {", "\"commits\": {\"more\": 1,", "commits"),
@@ -95,9 +106,8 @@ mod tests {
             ("\"runs\": 50", "\"runs\": 51", "runs: 51 runs are reported, but the seed ranges contain 50 seeds"),
             ("\"pass\": 50", "\"pass\": 18446744073709551615", "pass: "),
             ("\"index\": 0", "\"index\": 2", "shard.index: index 2"),
-            ("\"schema\": 1", "\"schema\": 2", "schema: version 2 is not supported"),
-            ("\"schema\": 1", "\"schema\": 1, \"more\": 1", "more: unknown field"),
-            ("\"schema\": 1", "\"schema\": 1, \"generator\": 4", "unknown generator 4"),
+            ("\"schema\": 2", "\"schema\": 3", "schema: version 3 is not supported"),
+            ("\"schema\": 2", "\"schema\": 2, \"more\": 1", "more: unknown field"),
             ("\"campaign\"", "\"run\"", "kind: not a campaign summary"),
         ] {
             let bad = pretty.replacen(from, to, 1);

@@ -7,7 +7,7 @@ use quorate_sim::report::plain_text;
 use quorate_support::exit::SimExit;
 use quorate_support::text::count;
 
-use super::{Coverage, Failure, Summary, fault_label};
+use super::{Failure, Summary};
 use crate::conclusion::Conclusion;
 use crate::twins::Totals;
 
@@ -21,15 +21,19 @@ fn lines(rows: &[Row]) -> String {
     rows.iter().map(|(label, text)| format!("  {label:<width$} {}\n", plain_text(text))).collect()
 }
 
-impl Summary {
-    /// Returns the result and the coverage as human-readable text.
-    #[must_use]
-    pub fn table(&self, colour: bool) -> String {
-        self.result_text(None, colour) + &self.coverage_table(None)
-    }
+/// Names a key of [`Summary::faults`]. Two variants of a fault are counted separately, so they get their key too.
+pub(crate) fn fault_label(kind: &str) -> String {
+    let variant = match kind {
+        "torn-write" => " (torn)",
+        "stop" => " (if_running)",
+        _ => "",
+    };
+    format!("{}{variant}", quorate_sim::internal::fault_name(kind))
+}
 
+impl Summary {
     /// Says whether the campaign passed, what failed, what clients lost, and which listed faults had no effect.
-    pub(crate) fn result_text(&self, coverage: Option<&Coverage>, colour: bool) -> String {
+    pub(crate) fn result_text(&self, colour: bool) -> String {
         let (words, tint) = match self.conclusion() {
             _ if self.exit == SimExit::Stopped as u8 => ("interrupted", 39),
             conclusion @ Conclusion::Failed => (conclusion.words(), 31),
@@ -40,14 +44,13 @@ impl Summary {
         let _ = write!(out, ": {}, {} failed", count(self.runs, "run"), self.failed());
         out.extend(self.settings.twice.then(|| format!(", {} nondeterministic", self.nondeterministic)));
         let _ = write!(out, "; {} passed, {} partly checked", self.fully_passed(), self.partly_checked());
-        out.extend(coverage.map(|coverage| format!("; generator {}", coverage.generator)));
         let _ = writeln!(out, ", {:.1} s", self.seconds);
 
         let mut rows = self.failure_rows();
         rows.extend(self.service.rows(true));
-        rows.extend(self.fault_rows(coverage));
+        rows.extend(self.fault_rows());
         rows.extend(self.caveat().map(|caveat| ("note", caveat)));
-        rows.extend(coverage.iter().flat_map(|coverage| &coverage.twins).flat_map(Totals::summary));
+        rows.extend(self.twins.iter().flat_map(Totals::summary));
         out + &lines(&rows)
     }
 
@@ -71,9 +74,9 @@ impl Summary {
     }
 
     /// Returns the number of faults that took effect, and the listed ones that never did.
-    pub(crate) fn fault_rows(&self, coverage: Option<&Coverage>) -> Vec<Row> {
+    pub(crate) fn fault_rows(&self) -> Vec<Row> {
         let mut total = format!("{} took effect", self.faults_effective.sum);
-        let idle = coverage.and_then(|coverage| coverage.idle_steps.as_deref()).filter(|_| self.finished_runs() > 0);
+        let idle = self.idle_steps.as_deref().filter(|_| self.finished_runs() > 0);
         match idle.map(<[_]>::len) {
             None => {}
             Some(0) => total += ", and each listed fault did in some run",
@@ -83,9 +86,23 @@ impl Summary {
         [("faults", total)].into_iter().chain(named).collect()
     }
 
+    /// Returns the kinds of run, and the rules, knobs and exceptions that none of them triggered.
+    pub(crate) fn trigger_rows(&self) -> Vec<Row> {
+        let kinds: Vec<String> = self.kinds.iter().map(|(kind, runs)| format!("{runs} {kind}")).collect();
+        let mut rows = vec![("kinds of run", kinds.join(", "))];
+        for (label, counts) in [("rules", &self.rules), ("knobs", &self.knobs), ("exceptions", &self.exceptions)] {
+            let never: Vec<&str> = counts.iter().filter(|(_, count)| **count == 0).map(|(name, _)| &**name).collect();
+            let list = if never.is_empty() { String::new() } else { format!("; never: {}", never.join(", ")) };
+            let text = format!("{} of {} triggered{list}", counts.len() - never.len(), counts.len());
+            rows.extend((!counts.is_empty()).then_some((label, text)));
+        }
+        rows.retain(|(_, text)| !text.is_empty());
+        rows
+    }
+
     /// Returns what the runs triggered, their activity, and the faults that took effect.
-    pub(crate) fn coverage_table(&self, coverage: Option<&Coverage>) -> String {
-        let mut out = format!("coverage:\n{}", lines(&coverage.map(Coverage::rows).unwrap_or_default()));
+    pub(crate) fn coverage_table(&self) -> String {
+        let mut out = format!("coverage:\n{}", lines(&self.trigger_rows()));
         let _ = writeln!(out, "  {:<22} {:>14} {:>10} {:>12}", "per run", "total", "min", "mean");
         for (what, a) in [
             ("commits", self.commits),
@@ -103,8 +120,7 @@ impl Summary {
         for (name, count) in faults {
             let _ = writeln!(out, "  {:<22} {:>14} {:>10}", plain_text(&name), count.effective, count.runs);
         }
-        out.extend(coverage.map(|coverage| coverage.by_fault.table()));
-        out
+        out + &self.twins_by_fault.table()
     }
 
     /// Returns a table of how often the model checked each operation: the successes first, then each error code.

@@ -24,15 +24,15 @@ pub(super) fn document(results: &Results<'_>, file: &Path) -> String {
     );
     out += &section("summary", "Summary", &results.figures());
     out += &outages(totals);
-    out.extend(results.twins.as_ref().map(twins));
+    out.extend(totals.twins.as_ref().map(twins));
     out += "</div>\n";
     out += &failures(results, file);
     out += "<div class=\"columns\">\n";
     out += &faults(totals);
     out += &invariants(totals);
     out += "</div>\n";
-    if let Some(coverage) = results.coverage {
-        out += &section("triggers", "Rules, knobs and exceptions", &coverage.rows());
+    if !results.of_files {
+        out += &section("triggers", "Rules, knobs and exceptions", &totals.trigger_rows());
     }
     if results.of_files {
         out += &files(&results.cases);

@@ -15,7 +15,7 @@ use quorate_support::exit::SimExit;
 use quorate_support::text::count;
 
 use crate::args::Reports;
-use crate::campaign::{Coverage, Ended, Failure, Summary};
+use crate::campaign::{Ended, Failure, Summary};
 use crate::conclusion::Conclusion;
 use crate::report;
 use crate::twins::Totals;
@@ -101,15 +101,12 @@ pub(crate) struct Results<'a> {
     /// Whether each case is a scenario file. Otherwise the cases are those of a campaign.
     pub(crate) of_files: bool,
     pub(crate) totals: &'a Summary,
-    /// What the runs of a campaign reached.
-    pub(crate) coverage: Option<&'a Coverage>,
-    pub(crate) twins: Option<Totals>,
 }
 
 impl<'a> Results<'a> {
     /// Describes a finished campaign.
-    pub(crate) fn of_campaign(totals: &'a Summary, coverage: &'a Coverage, exit: SimExit) -> Self {
-        let faults = totals.fault_rows(Some(coverage));
+    pub(crate) fn of_campaign(totals: &'a Summary, exit: SimExit) -> Self {
+        let faults = totals.fault_rows();
         let faults: String = faults.iter().map(|(label, text)| format!("\n{label}: {text}")).collect();
         let mut cases: Vec<Case> = totals.failures.iter().map(Case::of_failure).collect();
         let mut add = |name: &str, status, result: &str, message: String| {
@@ -143,7 +140,7 @@ impl<'a> Results<'a> {
             // The name is the same in every campaign, so that a CI server can show its history.
             let passed =
                 format!("{} passed, of the seeds {}", count(totals.fully_passed(), "run"), totals.seeds_text());
-            let details = format!("{passed}\ngenerator: {}{faults}", coverage.generator);
+            let details = format!("{passed}{faults}");
             cases.push(Case {
                 details,
                 seconds: totals.seconds,
@@ -158,8 +155,6 @@ impl<'a> Results<'a> {
             cases,
             of_files: false,
             totals,
-            coverage: Some(coverage),
-            twins: coverage.twins.clone(),
         }
     }
 
@@ -193,10 +188,9 @@ impl<'a> Results<'a> {
             (count(totals.commits.sum, "commit"), count(totals.leader_changes.sum, "leader change"));
         rows.push(("activity", format!("{commits}, {changes}")));
         rows.extend(totals.service.rows(!self.of_files));
-        rows.extend(totals.fault_rows(self.coverage));
+        rows.extend(totals.fault_rows());
         rows.extend(totals.settings.mutant.clone().map(|id| ("planted bug", id)));
-        rows.extend(self.coverage.map(|coverage| ("generator", coverage.generator.to_string())));
-        rows.extend(self.twins.iter().flat_map(Totals::summary));
+        rows.extend(totals.twins.iter().flat_map(Totals::summary));
         rows.push(("version", totals.settings.version.clone()));
         rows
     }

@@ -3,10 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use quorate_core::mutant::Planted;
-use quorate_sim::Options;
 use quorate_sim::catalogue::{self, Row};
-use quorate_sim::internal::{control, planted, variant, with_current_generator};
-use quorate_sim::scenario::{Expect, SCHEMA_2, Scenario};
+use quorate_sim::internal::{control, planted, variant};
+use quorate_sim::scenario::{Expect, Scenario};
 use quorate_support::exit::SimExit;
 use quorate_support::process::thread_cpu;
 
@@ -49,18 +48,18 @@ fn check_bugs(scenario: &Scenario) -> Result<(), Flaw> {
 }
 
 fn check_run(scenario: &Scenario) -> Result<(), Flaw> {
-    let (ran, triggers) = seed_run::count(&scenario.spec, Options::default());
+    let ran = seed_run::run(&scenario.spec, None, false);
     if ran.failed() && ran.verdict != scenario.expect.verdict && scenario.spec.mutant.is_none() {
         return Err(Flaw::Failure(ran.into()));
     }
     let idle = ran.outcome.iter().flat_map(|outcome| scenario.idle(outcome));
     let unmet: Vec<_> =
-        findings::compare(scenario, &ran, &triggers).into_iter().chain(idle).map(|d| d.to_string()).collect();
+        findings::differences(scenario, &ran).into_iter().chain(idle).map(|d| d.to_string()).collect();
     if !unmet.is_empty() {
         return Err(Flaw::Stale(unmet.join("; ")));
     }
     let (control, lacks) = control(&scenario.spec);
-    let is_reached = || scenario.expect.unreached(&seed_run::count(&control, Options::default()).1).is_empty();
+    let is_reached = || scenario.expect.unreached(&seed_run::run(&control, None, false).triggers).is_empty();
     match !scenario.expect.reaches().is_empty() && is_reached() {
         true => Err(Flaw::Stale(format!("expect.reaches: the run also reaches these cases without its {lacks}"))),
         false => Ok(()),
@@ -74,17 +73,6 @@ pub fn flaw(scenario: &Scenario) -> Option<String> {
         Flaw::Stale(why) => format!("{why}; run `quorate sim renew` in a build with `--features mutants`"),
         Flaw::Failure(ran) => format!("{}: {}", ran.verdict, ran.violation.map(|v| v.text).unwrap_or_default()),
     })
-}
-
-/// Returns the text of `file` with its comments and another key `generator`, if that alone makes it `moved`.
-fn with_new_key(file: &Path, moved: &Scenario) -> Option<String> {
-    let text = std::fs::read_to_string(file).ok()?;
-    let key = |generator| format!(r#""generator": {generator}"#);
-    let (current, schema) = (key(moved.spec.generator()), format!("{SCHEMA_2:?},"));
-    let edits =
-        [(key(1), current.clone()), (key(2), current.clone()), (schema.clone(), format!("{schema}\n  {current},"))];
-    let is_moved = |text: &String| Scenario::parse(&file.display().to_string(), text).is_ok_and(|read| read == *moved);
-    edits.iter().map(|(old, new)| text.replacen(old, new, 1)).find(is_moved)
 }
 
 impl Renewal<'_> {
@@ -108,21 +96,11 @@ impl Renewal<'_> {
         None
     }
 
-    pub(super) fn renew_file(&self, file: &Path, written: &Scenario) {
-        // A saved run names its build or its digest, which would not fit another generator.
-        let is_saved = !written.version.is_empty() || written.expect.trace_hash.is_some();
-        let spec = if is_saved { written.spec.clone() } else { with_current_generator(&written.spec) };
-        let scenario = &Scenario { spec, ..written.clone() };
-        let moved = format!("from generator {} to {}", written.spec.generator(), scenario.spec.generator());
+    pub(super) fn renew_file(&self, file: &Path, scenario: &Scenario) {
         let why = match check_run(scenario).and_then(|()| check_bugs(scenario)) {
-            Ok(()) if scenario == written => return,
-            Ok(()) => match with_new_key(file, scenario).or_else(|| self.accept(file, scenario.clone())) {
-                Some(text) => return self.write(file, &text, "moved", &moved),
-                None => moved,
-            },
+            Ok(()) => return,
             Err(Flaw::Failure(ran)) => return self.save_failure(&ran, &scenario.name),
-            Err(Flaw::Stale(why)) if scenario == written => why,
-            Err(Flaw::Stale(why)) => format!("after a move {moved}, {why}"),
+            Err(Flaw::Stale(why)) => why,
         };
         let vary = |n| self.accept(file, Scenario { spec: variant(&scenario.spec, n), ..scenario.clone() });
         if let Some(text) = self.attempts().find_map(vary) {

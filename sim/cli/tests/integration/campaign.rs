@@ -1,6 +1,6 @@
 //! Tests of the totals of a campaign.
 
-use quorate_sim_cli::SimExit;
+use quorate_support::exit::SimExit;
 use quorate_sim_cli::campaign::{Amount, FLOOR_RUNS, Settings, Shard, Span, Summary};
 
 #[test]

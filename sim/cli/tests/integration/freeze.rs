@@ -44,7 +44,6 @@ fn every_situation_freezes_to_the_same_run() {
     let (mut faults, mut operations) = (0, 0);
     for seed in 0..130 {
         let spec = frozen(&source::seed_or_file(&seed.to_string(), None).expect("a seed")).scenario.spec;
-        assert_eq!(spec.generator(), 3, "{seed}");
         faults += spec.faults.explicit.len();
         operations += spec.workload.explicit.len();
     }
@@ -86,10 +85,3 @@ fn runs_without_writes_or_with_unfinished_work_are_frozen() {
     }
 }
 
-#[test]
-fn odd_seeds_of_generator_1_are_frozen() {
-    // The first draws a partition and then makes the ensemble smaller. The second draws a fault without a target.
-    for seed in [3_000_007, 2284] {
-        frozen(&Scenario::parse("seed", &format!(r#"{{"seed": {seed}}}"#)).expect("a scenario"));
-    }
-}

@@ -6,7 +6,7 @@ use quorate_sim::scenario::Scenario;
 use quorate_sim::{Options, Simulation};
 use quorate_sim_cli::freeze::Frozen;
 use quorate_sim_cli::minimise::{Bounds, minimise};
-use quorate_sim_cli::{renew, replay, seed_run};
+use quorate_sim_cli::{findings, renew, seed_run};
 use quorate_support::signals::Stop;
 
 const POWER_CUT: &str = r#"{"at": "1s", "do": "power-cut-all", "node": "*", "for": "100ms"}"#;
@@ -19,7 +19,7 @@ fn parse(faults: &str, expect: &str) -> Result<Scenario, String> {
 
 fn differences(scenario: &Scenario) -> Vec<String> {
     let ran = seed_run::run(&scenario.spec, None, false);
-    replay::differences(scenario, &ran).iter().map(ToString::to_string).collect()
+    findings::differences(scenario, &ran).iter().map(ToString::to_string).collect()
 }
 
 #[test]

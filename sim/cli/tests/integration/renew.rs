@@ -5,7 +5,8 @@ use std::path::Path;
 use clap::Parser;
 use quorate_sim::scenario::Scenario;
 use quorate_sim_cli::args::Sim;
-use quorate_sim_cli::{SimExit, renew};
+use quorate_sim_cli::renew;
+use quorate_support::exit::SimExit;
 
 const POWER_CUT: &str = r#""faults": [{"at": "500ms", "do": "power-cut-all", "node": "*", "for": "100ms"}]"#;
 
@@ -32,29 +33,6 @@ fn renewed_text(name: &str, keys: &str, budget: &str, exit: SimExit) -> (bool, S
 fn renewed(name: &str, keys: &str, budget: &str, exit: SimExit) -> (bool, Scenario) {
     let (has_changed, text) = renewed_text(name, keys, budget, exit);
     (has_changed, Scenario::parse(name, &text).unwrap_or_else(|problem| panic!("{problem}")))
-}
-
-#[test]
-fn a_file_is_rewritten_only_if_its_generator_is_an_earlier_one() {
-    for generator in 1..=3 {
-        let keys = format!(r#""generator": {generator}, {POWER_CUT}, "expect": {{"reaches": ["all-lose-power"]}}"#);
-        let (has_changed, scenario) = renewed("generator", &keys, "1s", SimExit::Clean);
-        assert_eq!((has_changed, scenario.spec.generator(), scenario.spec.seed), (generator < 3, 3, 0));
-    }
-}
-
-#[test]
-fn a_moved_file_keeps_its_comments() {
-    for generator in ["", r#""generator": 2,"#] {
-        let text = renewed_text("comments", &format!("{generator} /* Why. */ {POWER_CUT}"), "1s", SimExit::Clean).1;
-        assert!(text.contains(r#""generator": 3"#) && text.contains("/* Why. */"), "{text}");
-    }
-}
-
-#[test]
-fn a_saved_run_keeps_its_generator() {
-    let keys = format!(r#""build": {{"version": "0.2.0"}}, {POWER_CUT}"#);
-    assert!(!renewed("saved", &keys, "1s", SimExit::Clean).0);
 }
 
 #[test]

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::thread;
 
 use quorate_sim::catalogue;
-use quorate_sim::generate::Version;
 use quorate_sim::scenario::Scenario;
 use quorate_sim_cli::{renew, seed_run};
 
@@ -84,10 +83,8 @@ fn every_case_has_a_file() {
 }
 
 #[test]
-fn files_run_the_current_generator_and_the_default_server() {
+fn files_run_the_default_server() {
     for (name, Scenario { spec, note, .. }) in scenarios() {
-        assert_eq!(Version::of(&spec), Version::default(), "{name}: run `quorate sim renew`");
-        assert_eq!(spec.setting("tolerates_stalls"), None, "{name}");
         let has_fast_detection = spec.setting("leader_timeout") != Some(0);
         assert!(has_fast_detection || note.contains("ithout fast detection"), "{name}");
         assert!(spec.limits.failover_hold_ms > 0 || note.contains("ithout seamless failover"), "{name}");
