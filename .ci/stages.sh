@@ -13,7 +13,7 @@ stages_of() {
     scenarios/* | sim/MUTANTS.md) echo site tests diagram clients seeds planted-bugs ;;
     *.md) echo site tidy ;;
     */tests/data/* | */tests/vectors/*) echo lint-scripts tests clients ;;
-    core/tests/* | net/tests/* | sim/*tests/* | server/*tests/*) echo format tests lints ;;
+    core/tests/* | net/tests/* | sim/*tests/* | server/*tests/* | tests/tools/*) echo format tests lints ;;
     net/* | server/* | sim/cli/*) echo "${all_stages[@]/planted-bugs/}" ;;
     packaging/pytest/*) echo lint-scripts tidy pytest-plugin clients ;;
     packaging/*) echo lint-scripts tests clients ;;

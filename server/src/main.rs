@@ -39,7 +39,6 @@ fn main() -> ExitCode {
         Command::MayStop(options) if json => return may_stop::may_stop_as_json(&options),
         Command::MayStop(options) => return may_stop::may_stop(&options),
         Command::Word(options) => word::word(&options),
-        Command::Bench(options) => quorate_bench::bench(&options),
         Command::Sim(options) => return quorate_sim_cli::sim(&options),
         Command::Log(options) => quorate_inspect::log(&options),
         Command::Snapshot(options) => snapshot(options, at.as_deref()),

@@ -16,8 +16,8 @@ const PACKAGES: Layers = &[
     "client inspect daemon",
     "backup",
     "restore",
-    "bench shell console sim-cli",
-    "quorate",
+    "shell console sim-cli",
+    "quorate tools",
 ];
 
 /// The layers of each package's top-level modules. A submodule such as `spec/generate` can have a layer of its own, and
@@ -87,13 +87,13 @@ const MODULES: &[(&str, Layers)] = &[
         &[
             "args recording twins",
             "seed_run",
-            "bench conclusion",
+            "conclusion",
             "campaign corpus reach report source",
             "authoring ci findings freeze picture resume",
-            "attach minimise mutants shown",
+            "attach minimise shown",
             "fuzz scenario_run",
             "merge suite",
-            "renew replay",
+            "replay",
         ],
     ),
     ("server", &["args member", "check serve", "dev"]),
@@ -188,19 +188,7 @@ const MODULES: &[(&str, Layers)] = &[
             "editor",
         ],
     ),
-    (
-        "server/bench",
-        &[
-            "args frames program relay report request threads",
-            "client client_pool etcd network zookeeper",
-            "tls writer",
-            "load servers",
-            "warm_up",
-            "bare bystander failover footprint idle inject latency scale storm watches",
-            "admin_load backup faults flood handshakes replicated stability watchers",
-            "throughput",
-        ],
-    ),
+    ("tests/tools", &["catalogue", "bench mutants renew sim_bench"]),
 ];
 
 fn layer(layers: Layers, name: &str) -> Option<usize> {
@@ -230,7 +218,7 @@ fn packages_depend_only_on_layers_below() {
 #[test]
 fn only_the_binary_and_the_testing_tools_depend_on_the_simulator() {
     for (name, dependencies) in packages().iter().map(|package| manifest(package)) {
-        let may_depend = ["proxy", "sim-cli", "quorate"].contains(&name.as_str());
+        let may_depend = ["proxy", "sim-cli", "quorate", "tools"].contains(&name.as_str());
         assert_eq!(dependencies.iter().any(|dependency| dependency == "sim"), may_depend, "{name}");
     }
 }

@@ -20,7 +20,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("Operations commands", &["status", "top", "members", "may-stop"]),
     ("Backup commands", &["backup", "restore"]),
     ("Data file commands", &["log", "snapshot", "history", "repair"]),
-    ("Testing commands", &["dev", "sim", "bench"]),
+    ("Testing commands", &["dev", "sim"]),
 ];
 
 /// A parsed command line.

@@ -7,8 +7,6 @@ pub mod serve;
 
 use clap::{Parser, Subcommand};
 use quorate_backup::args::{BACKUP_EXAMPLES, Backup, CHANGES_EXAMPLES, Changes};
-use quorate_bench::args::BENCH_EXAMPLES;
-pub use quorate_bench::args::Bench;
 pub use quorate_config::args::Sasl;
 pub use quorate_config::args::Tls;
 use quorate_inspect::args::history::HISTORY_EXAMPLES;
@@ -100,9 +98,6 @@ pub enum Command {
     /// Send a four-letter word to a server, with or without TLS
     #[command(after_help = WORD_EXAMPLES)]
     Word(Word),
-    /// Benchmark local servers: CPU, latency, memory, startup and failover
-    #[command(after_help = BENCH_EXAMPLES)]
-    Bench(Bench),
     /// Test ensembles in the deterministic simulator, with fault injection and replay
     Sim(Sim),
     /// Inspect, verify or truncate transaction logs

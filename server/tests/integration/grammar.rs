@@ -46,8 +46,6 @@ log d --since 2026-11-21Z | log d --since 2026-11-21 | since: Some(1795219200000
 log d --since 9999-12-31 | log d --since 9999-12-31T00:00Z | since: Some(253402214400000)
 sim fuzz --for 90 | sim fuzz --for 1m30s | duration: Some(90s)
 sim minimise 7 --budget 1440m | sim minimise 7 --budget 1d | budget: 86400s
-sim mutants --budget 90 | sim mutants --budget 1.5m | budget: 90s
-bench --seconds 600 | bench --seconds 10m | seconds: 600
 "#;
 
 #[test]

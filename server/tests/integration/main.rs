@@ -4,7 +4,6 @@
 mod addresses;
 mod attach;
 mod backup;
-mod bench;
 mod cli;
 mod client_vectors;
 mod command;
@@ -21,7 +20,6 @@ mod join;
 mod jvm_flags;
 mod keeper_import;
 mod memory_budget;
-mod mutants;
 mod notify;
 mod operations;
 mod overload;

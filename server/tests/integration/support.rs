@@ -34,7 +34,7 @@ pub(crate) const STEADY_LEADER: &str = "initLimit=60\nsyncLimit=60\nquorate.lead
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The ports that tests use: above those that `quorate bench` picks, and below Linux's range for outgoing connections.
+/// The ports that tests use: above those that `cargo tools bench` picks, and below Linux's range for outgoing connections.
 const PORTS: Range<u32> = 22_000..32_000;
 
 /// A new, empty directory that is removed on drop.

@@ -11,13 +11,7 @@ use clap::{Args, Subcommand};
 use quorate_support::duration;
 use serde::{Deserialize, Serialize};
 
-pub use authoring::{Convert, New, Renew};
-
-/// The default seeds of `sim mutants`. They are far from the seeds that developers and tests fuzz, and fixed so that
-/// results are reproducible.
-const DEFAULT_SEEDS: &str = "1000000..2000000";
-const DEFAULT_BUDGET: Duration = Duration::from_secs(600);
-const DEFAULT_TRIALS: u64 = 200;
+pub use authoring::{Convert, New};
 
 /// A half-open range of seeds.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
@@ -89,12 +83,6 @@ pub enum SimCommand {
     /// Merge the reports of a campaign's shards
     #[command(after_help = help::MERGE_HELP)]
     Merge(Merge),
-    /// Enable each planted bug in turn and check that some seed detects it
-    Mutants(Mutants),
-    /// Renew the scenario files, the corpus and the table of planted bugs after a change of the protocol
-    Renew(Renew),
-    /// Measure the simulator's speed and scalability
-    Bench(SimBench),
 }
 
 /// The arguments of `quorate sim run`.
@@ -136,27 +124,6 @@ pub struct TraceOptions {
     /// Write the run as a self-contained HTML file: availability and latency over time, and a diagram of the messages
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
-}
-
-/// The arguments of `quorate sim bench`.
-#[derive(Debug, Args)]
-pub struct SimBench {
-    /// Run only these measurements (comma-separated): `servers`, `start`, `ratio`, `idle`, `rate`, `observers`,
-    /// `history`, `scale`
-    #[arg(long, value_delimiter = ',', value_name = "NAME")]
-    pub only: Vec<String>,
-    /// Number of voters in the `scale` measurement
-    #[arg(long, value_name = "N", default_value_t = 1001, value_parser = clap::value_parser!(u32).range(1..=10_000))]
-    pub voters: u32,
-    /// Number of servers in the `servers` measurement; five are voters and the rest are observers
-    #[arg(long, value_name = "N", default_value_t = 5000, value_parser = clap::value_parser!(u32).range(6..=50_000))]
-    pub servers: u32,
-    /// Print the result as a JSON object
-    #[arg(long)]
-    pub json: bool,
-    /// Exit with 1 if a threshold is missed; the thresholds assume the build made by `.ci/release`
-    #[arg(long)]
-    pub check: bool,
 }
 
 /// The options shared by `run` and `fuzz`.
@@ -365,64 +332,6 @@ pub struct Merge {
     pub reports: Reports,
 }
 
-/// The arguments of `quorate sim mutants`.
-#[derive(Debug, Args)]
-#[command(after_help = help::MUTANTS_EXAMPLES)]
-pub struct Mutants {
-    /// Test only these planted bugs (comma-separated)
-    #[arg(long, alias = "only", value_delimiter = ',', value_name = "ID")]
-    pub ids: Vec<String>,
-    /// CPU time to search for each bug before it counts as undetected, such as 10m or 90s
-    #[arg(long, value_name = "DURATION", value_parser = budget, default_value = "10m")]
-    pub budget: Duration,
-    /// Try the seeds from A up to but excluding B, in order
-    #[arg(long, value_name = "A..B", value_parser = seeds, default_value = DEFAULT_SEEDS)]
-    pub seeds: Range<u64>,
-    /// Number of seeds over which to measure the failure rate; fewer are used if the bug was slow to detect
-    #[arg(long, value_name = "N", default_value_t = DEFAULT_TRIALS,
-        value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
-    pub trials: u64,
-    /// Number of worker threads
-    #[arg(long, short, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1024))]
-    pub jobs: u16,
-    /// Print one JSON object per planted bug
-    #[arg(long)]
-    pub json: bool,
-    /// Directory for the scenario file of each bug's first failing seed
-    #[arg(long, value_name = "DIR")]
-    pub out: Option<PathBuf>,
-    /// Write the results to this file as a Markdown table
-    #[arg(long, value_name = "FILE")]
-    pub table: Option<PathBuf>,
-    /// Reuse the results in this file (JSON lines from the same build) and append new results to it
-    #[arg(long, value_name = "FILE")]
-    pub resume: Option<PathBuf>,
-}
-
-impl Mutants {
-    /// Returns the command line that reproduces the results, omitting defaults and options that do not affect them.
-    #[must_use]
-    pub fn command(&self) -> String {
-        let mut out = "quorate sim mutants".to_owned();
-        if !self.ids.is_empty() {
-            out.push_str(&format!(" --ids {}", self.ids.join(",")));
-        }
-        if self.budget != DEFAULT_BUDGET {
-            out.push_str(&format!(" --budget {}s", self.budget.as_secs_f64()));
-        }
-        if seeds(DEFAULT_SEEDS).as_ref() != Ok(&self.seeds) {
-            out.push_str(&format!(" --seeds {}..{}", self.seeds.start, self.seeds.end));
-        }
-        if self.trials != DEFAULT_TRIALS {
-            out.push_str(&format!(" --trials {}", self.trials));
-        }
-        if let Some(name) = self.table.as_ref().and_then(|t| t.file_name()) {
-            out.push_str(&format!(" --table {}", name.display()));
-        }
-        out
-    }
-}
-
 pub(crate) fn seed(text: &str) -> Result<u64, String> {
     let parsed = text.strip_prefix("0x").map_or_else(|| text.parse(), |hex| u64::from_str_radix(hex, 16));
     parsed.map_err(|_| "expected an unsigned 64-bit number, in decimal or as 0x…".into())
@@ -443,7 +352,8 @@ pub fn seed_or_commit(text: &str) -> Result<u64, String> {
     number.map_err(|e| format!("{e}, or a commit hash of {COMMIT_DIGITS} to 64 hexadecimal digits"))
 }
 
-fn budget(text: &str) -> Result<Duration, String> {
+/// Parses the time that a search may take.
+pub fn budget(text: &str) -> Result<Duration, String> {
     duration::parse(text, Some("seconds"), "1s"..="24h")
 }
 
@@ -458,7 +368,8 @@ fn base(text: &str) -> Result<u64, String> {
     })
 }
 
-fn seeds(text: &str) -> Result<Range<u64>, String> {
+/// Parses a range of seeds.
+pub fn seeds(text: &str) -> Result<Range<u64>, String> {
     let (from, to) = text.split_once("..").ok_or("expected a range in the form A..B; --base takes a single seed")?;
     let range = seed(from)?..seed(to)?;
     if range.is_empty() { Err("the range is empty: A must be less than B".into()) } else { Ok(range) }
@@ -476,40 +387,7 @@ fn time_limit(text: &str) -> Result<Duration, String> {
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser;
-
     use super::*;
-
-    #[derive(Parser)]
-    struct TestCli {
-        #[command(subcommand)]
-        command: SimCommand,
-    }
-
-    fn mutants(arguments: &[&str]) -> Option<Mutants> {
-        match TestCli::try_parse_from(["sim", "mutants"].iter().chain(arguments)).ok()?.command {
-            SimCommand::Mutants(options) => Some(options),
-            _ => None,
-        }
-    }
-
-    #[test]
-    fn parses_mutants_defaults_and_options() {
-        let plain = mutants(&[]).expect("defaults");
-        assert_eq!((plain.budget, plain.trials, plain.jobs), (DEFAULT_BUDGET, DEFAULT_TRIALS, 1));
-        assert_eq!((plain.seeds.start, plain.ids.len()), (1_000_000, 0));
-        assert_eq!(plain.command(), "quorate sim mutants");
-        let line = "--ids K01,B13 --budget 20m --seeds 3..9 --jobs 4 --trials 50 --json --out d --table t/M.md";
-        let full = mutants(&line.split(' ').collect::<Vec<_>>()).expect("valid");
-        assert_eq!((full.budget.as_secs(), full.jobs, full.json), (1200, 4, true));
-        let again = "quorate sim mutants --ids K01,B13 --budget 1200s --seeds 3..9 --trials 50 --table M.md";
-        assert_eq!(full.command(), again);
-        assert_eq!(mutants(&["--only", "K01", "--budget", "90s"]).expect("valid").ids, ["K01"]);
-        for bad in [["--budget", "0s"], ["--budget", "25h"], ["--budget", "99999m"], ["--trials", "0"], ["--jobs", "0"]]
-        {
-            assert!(mutants(&bad).is_none(), "{bad:?}");
-        }
-    }
 
     #[test]
     fn parses_seed_ranges() {

@@ -135,6 +135,7 @@ pub(crate) fn run(options: &Freeze) -> SimExit {
 }
 
 /// Returns the scenario name for a file, which is the file name without its extension.
-pub(super) fn name_of(file: &Path) -> String {
+#[must_use]
+pub fn name_of(file: &Path) -> String {
     file.file_stem().map_or_else(|| "scenario".into(), |stem| stem.to_string_lossy().into_owned())
 }

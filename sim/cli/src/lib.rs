@@ -6,7 +6,6 @@
 pub mod args;
 mod attach;
 pub mod authoring;
-pub mod bench;
 pub mod campaign;
 mod ci;
 mod conclusion;
@@ -16,11 +15,9 @@ pub mod freeze;
 pub mod fuzz;
 pub mod merge;
 pub mod minimise;
-pub mod mutants;
 pub mod picture;
 pub mod reach;
 pub mod recording;
-pub mod renew;
 pub mod replay;
 pub mod report;
 mod resume;
@@ -28,7 +25,7 @@ mod scenario_run;
 pub mod seed_run;
 pub mod shown;
 pub mod source;
-mod suite;
+pub mod suite;
 mod twins;
 
 use std::process::ExitCode;
@@ -52,9 +49,6 @@ pub fn sim(options: &Sim) -> ExitCode {
         SimCommand::Fuzz(o) => fuzz::run(o),
         SimCommand::Attach => attach::attach(),
         SimCommand::Merge(o) => merge::run(o),
-        SimCommand::Mutants(o) => mutants::mutants(o),
-        SimCommand::Renew(o) => renew::renew(o),
-        SimCommand::Bench(o) => bench::bench(o),
     };
     let exit = if output::is_output_lost() { exit.worse(SimExit::Usage) } else { exit };
     exit.into()

@@ -33,7 +33,7 @@ enum Outcome {
 
 /// Adds the files below `directory` whose names end with `.json`, in order of name. Hidden entries are left out, and
 /// links to directories are not followed, because they can form a cycle.
-pub(crate) fn collect(directory: &Path, files: &mut Vec<PathBuf>) -> Result<(), String> {
+pub fn collect(directory: &Path, files: &mut Vec<PathBuf>) -> Result<(), String> {
     let failed = |e: std::io::Error| format!("{}: {e}", directory.display());
     let mut entries = fs::read_dir(directory).and_then(Iterator::collect::<Result<Vec<_>, _>>).map_err(failed)?;
     entries.sort_by_key(fs::DirEntry::file_name);

@@ -8,7 +8,5 @@ pub(super) const TRACE_HELP: &str = include_str!("help/trace.txt").trim_ascii_en
 pub(super) const REPLAY_HELP: &str = include_str!("help/replay.txt").trim_ascii_end();
 pub(super) const ATTACH_HELP: &str = include_str!("help/attach.txt").trim_ascii_end();
 pub(super) const MERGE_HELP: &str = include_str!("help/merge.txt").trim_ascii_end();
-pub(super) const MUTANTS_EXAMPLES: &str = include_str!("help/mutants.txt").trim_ascii_end();
-pub(super) const RENEW_HELP: &str = include_str!("help/renew.txt").trim_ascii_end();
 pub(super) const SCHEMA_HELP: &str =
     "Examples:\n  quorate sim schema > schema.json    then add \"$schema\": \"schema.json\" to a scenario";

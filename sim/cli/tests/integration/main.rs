@@ -4,5 +4,3 @@
 mod campaign;
 mod freeze;
 mod reaches;
-mod renew;
-mod scenarios;

@@ -6,7 +6,7 @@ use quorate_sim::scenario::Scenario;
 use quorate_sim::{Options, Simulation};
 use quorate_sim_cli::freeze::Frozen;
 use quorate_sim_cli::minimise::{Bounds, minimise};
-use quorate_sim_cli::{findings, renew, seed_run};
+use quorate_sim_cli::{findings, seed_run};
 use quorate_support::signals::Stop;
 
 const POWER_CUT: &str = r#"{"at": "1s", "do": "power-cut-all", "node": "*", "for": "100ms"}"#;
@@ -29,14 +29,6 @@ fn a_run_that_misses_a_case_says_which() {
     let calm = parse("", expect).unwrap();
     let [missed] = &differences(&calm)[..] else { panic!("{:?}", differences(&calm)) };
     assert!(missed.starts_with("expect.reaches[1]: the run missed all-lose-power (every server"), "{missed}");
-    assert!(renew::flaw(&calm).unwrap().contains("run `quorate sim renew`"));
-}
-
-#[test]
-fn a_case_that_needs_no_fault_proves_nothing() {
-    assert_eq!(renew::flaw(&parse(POWER_CUT, r#""reaches": ["all-lose-power"]"#).unwrap()), None);
-    let flaw = renew::flaw(&parse(POWER_CUT, r#""reaches": ["sync-diff"]"#).unwrap()).unwrap();
-    assert!(flaw.contains("without its faults"), "{flaw}");
 }
 
 #[test]

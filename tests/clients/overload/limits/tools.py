@@ -165,7 +165,7 @@ def ticks(lab: Lab, size: int) -> bool:
     return validate(lab, duration=f"{size} ticks", timing={"tick": "10ms"}).accepted(2, "10000000", "10,000,000")
 
 
-@case("a report for `sim merge` or `sim mutants --resume`", "256 MiB", ci=False)
+@case("a report for `sim merge`", "256 MiB", ci=False)
 def report(lab: Lab, size: int) -> bool:
     """The report of a campaign, followed by empty lines."""
     campaign = lab.run("sim", "fuzz", "--seeds", "0..1", "--jobs", "1", "--report", "campaign.json")
