@@ -17,7 +17,6 @@ use quorate_support::output::print;
 use quorate_support::text::name;
 use quorate_tls::{Certificate, Keys, PortGroup, now_ms};
 
-pub use self::peers::check_peers;
 use crate::args::Check;
 
 /// A certificate that expires within this many ms (30 days) is flagged.
@@ -26,6 +25,9 @@ const EXPIRY_WARNING_MS: Millis = 30 * 86_400_000;
 /// Runs `quorate check`.
 #[must_use]
 pub fn check(options: &Check) -> Exit {
+    if options.peers {
+        return peers::check(options);
+    }
     let (text, exit) = match Launch::of_process().load(&options.file, &[]) {
         Ok(config) => report(&config, now_ms()),
         Err(e) => (format!("{e}\nthe server would not start\n"), e.exit),

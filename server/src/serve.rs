@@ -15,7 +15,7 @@ use quorate_config::data_dir::{self, DirLock};
 use quorate_config::launch::Launch;
 use quorate_config::problem::ConfigError;
 use quorate_config::settings::memory;
-use quorate_config::{Override, ServerConfig};
+use quorate_config::ServerConfig;
 use quorate_core::event::AdminCommand;
 use quorate_daemon::http::BindError;
 use quorate_daemon::notify::ServiceManager;
@@ -64,26 +64,19 @@ pub(crate) fn prepare(config: &ServerConfig) -> Result<DirLock, Exit> {
 /// Runs `quorate serve`.
 #[must_use]
 pub fn serve(options: &Serve) -> Exit {
-    serve_with(options, &[])
-}
-
-/// Runs `quorate serve` with the keys that further options set.
-#[doc(hidden)]
-#[must_use]
-pub fn serve_with(options: &Serve, overrides: &[Override]) -> Exit {
     allocator::fit_address_space();
     logging::start(options.log_format, LogTarget::Stdout, Level::INFO);
     logging::log_panics();
-    let exit = try_serve(options, overrides).unwrap_or_else(|exit| exit);
+    let exit = try_serve(options).unwrap_or_else(|exit| exit);
     logging::flush();
     exit
 }
 
-fn try_serve(options: &Serve, overrides: &[Override]) -> Result<Exit, Exit> {
+fn try_serve(options: &Serve) -> Result<Exit, Exit> {
     quorate_net::raise_file_limit();
     refuse_mutants()?;
     let reporter = other_signals::handle().map_err(|e| unexpected("cannot install the signal handler", &e))?;
-    let launch = Launch::of_process();
+    let (launch, overrides) = (Launch::of_process(), &options.overrides());
     let config = match &options.arguments[..] {
         [file] => {
             info!("Reading configuration from: {file}");

@@ -101,7 +101,7 @@ const MODULES: &[(&str, Layers)] = &[
     (
         "server/support",
         &[
-            "args duration encoding exit history_report load_report position process server_history signals time_text version",
+            "duration encoding exit history_report load_report position process server_history signals time_text version",
             "logging memory_limit text",
             "input output progress time",
         ],
@@ -140,7 +140,7 @@ const MODULES: &[(&str, Layers)] = &[
             "event failure keeper paths probe",
             "health",
             "address admin export four_letter frame_limit subtree terminal",
-            "counters internal requests wire",
+            "counters leaves requests wire",
             "frames restore",
             "sasl",
             "link",
@@ -170,7 +170,8 @@ const MODULES: &[(&str, Layers)] = &[
             "replay verify",
             "newest repair restore",
             "compare import node tree",
-            "history point snapshot",
+            "history point",
+            "snapshot",
         ],
     ),
     (

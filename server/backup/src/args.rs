@@ -5,9 +5,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use quorate_config::args::{Credentials, Target, Tls};
+use quorate_config::args::{Credentials, Target};
 use quorate_core::ids::{Position, Zxid};
-use quorate_support::args::hidden;
 use quorate_support::duration;
 use quorate_support::position::zxid;
 
@@ -156,7 +155,6 @@ pub struct Repair {
 
 /// The options of the commands that need no server.
 #[derive(Debug, Args)]
-#[command(args = hidden::<Tls>())]
 pub struct Stored {
     /// A directory, or a prefix at s3://, gs:// or az://
     #[arg(value_name = "DEST")]

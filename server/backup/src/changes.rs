@@ -33,9 +33,7 @@ struct Line {
     #[serde(rename = "type")]
     kind: String,
     #[serde(default)]
-    zxid: String,
-    /// Absent from the lines of older servers.
-    position: Option<String>,
+    position: String,
     #[serde(default)]
     more: bool,
     #[serde(default)]
@@ -79,8 +77,8 @@ fn read_line(server: &Server, body: &mut impl BufRead, lines: &mut Vec<u8>) -> R
     if line.kind == "error" {
         return Err(server.refusal(line.status, &line.error));
     }
-    let at = args::position(line.position.as_ref().unwrap_or(&line.zxid));
-    Ok((line, at.map_err(|_| server.temporary("a line of the stream has no zxid"))?))
+    let at = args::position(&line.position);
+    Ok((line, at.map_err(|_| server.temporary("a line of the stream has no position"))?))
 }
 
 pub(crate) fn run(options: &Changes) -> Result<(), Error> {
@@ -172,8 +170,7 @@ impl Stream<'_> {
     /// Returns the admin command that continues the stream.
     fn command(&self) -> String {
         let path: String = self.options.path.bytes().map(|byte| format!("%{byte:02x}")).collect();
-        // Older servers refuse a whole position as `after`, but ignore `origin`.
-        let after = self.position.map(|at| format!("&after={}", position::format(at).replace(':', "&origin=")));
+        let after = self.position.map(|at| format!("&after={}", position::format(at)));
         format!("changes?path={path}&follow={}{}", !self.options.no_follow, after.unwrap_or_default())
     }
 

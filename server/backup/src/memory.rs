@@ -1,6 +1,5 @@
 //! Keeps a backup from taking the memory of a server on its machine (docs/backup.md#memory).
 
-use quorate_core::tree::memory::ZNODE_BYTES;
 use quorate_support::memory_limit::available;
 use quorate_support::text::size;
 use serde_json::Value;
@@ -14,10 +13,7 @@ const FIXED_BYTES: u64 = 24 << 20;
 /// Returns the bytes that the znodes of this server take without their values, if it tells.
 fn bytes_without_values(server: &Server) -> Option<u64> {
     let figures: Value = server.0.get("monitor").ok()?;
-    // Before 0.4.0, a server does not report the size of the names.
-    figures["quorate_memory_backup_bytes"]
-        .as_u64()
-        .or_else(|| figures["znode_count"].as_u64()?.checked_mul(ZNODE_BYTES))
+    figures["quorate_memory_backup_bytes"].as_u64()
 }
 
 /// Fails if this process cannot get the memory to verify a backup of the server.

@@ -5,7 +5,7 @@ mod sasl;
 mod target;
 mod tls;
 
-pub use credentials::{Credentials, LOGIN_VARIABLE, login_or_environment};
+pub use credentials::{Credentials, LOGIN_VARIABLE};
 pub use sasl::Sasl;
-pub use target::Target;
+pub use target::{DEFAULT_SERVER, Target};
 pub use tls::Tls;

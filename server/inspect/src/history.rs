@@ -52,13 +52,13 @@ struct Tracker<'a> {
 }
 
 pub(super) fn run(options: &History) -> Result<bool> {
-    let logs = sources::logs(std::slice::from_ref(&options.data))?;
+    let logs = sources::logs(std::slice::from_ref(&options.data_dir))?;
     let mut out = Out::new();
     let mut tracker = Tracker { path: &options.path, json: options.json, owner: None, changes: 0 };
     let mut intact = true;
     let first = logs.iter().find_map(|log| log.zxid).unwrap_or(Zxid::ZERO);
     if first > Zxid(1) {
-        tracker.print_initial_state(&options.data, first, &mut out)?;
+        tracker.print_initial_state(&options.data_dir, first, &mut out)?;
     }
     let mut last: Option<Zxid> = None;
     let mut complete = true;
@@ -67,7 +67,7 @@ pub(super) fn run(options: &History) -> Result<bool> {
             let zxid = change.header.zxid;
             if let Some(before) = last.replace(zxid).filter(|before| is_gap(*before, zxid)) {
                 // A follower that was synced with a snapshot has such a gap, and its files are intact.
-                let snapshots = sources::snapshots_in(&options.data).unwrap_or_default();
+                let snapshots = sources::snapshots_in(&options.data_dir).unwrap_or_default();
                 complete &= snapshots.iter().any(|snapshot| Some(before) < snapshot.zxid && snapshot.zxid < Some(zxid));
                 out.note(&format!(
                     "the logs lack the transactions between {before} and {zxid}, so changes may be missing here"

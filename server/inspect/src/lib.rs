@@ -45,14 +45,9 @@ use crate::args::snapshot::SnapshotCommand;
 use crate::args::{History, Log, Repair, Snapshot};
 pub use compare::print_differences;
 pub use node::print_znode;
+pub use purge::purge_stopped_server;
+pub use repair::interrupt_repair;
 pub use replay::Backup;
-
-/// What Quorate's own packages and tests need, and what is not offered to users.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::purge::purge_stopped_server;
-    pub use crate::repair::interrupt_repair;
-}
 
 /// The result of a command. An error means that the command could not run; damage that it finds is not an error.
 type Result<T> = std::result::Result<T, String>;
@@ -89,7 +84,6 @@ pub fn log(options: &Log) -> Exit {
 #[must_use]
 pub fn snapshot(options: &Snapshot) -> Exit {
     exit(match &options.command {
-        Some(SnapshotCommand::Restore(restore)) => restore::run(restore),
         Some(SnapshotCommand::Import(import)) => import::run(import),
         None => snapshot::run(options),
     })

@@ -69,7 +69,7 @@ impl fmt::Display for Incomplete {
         let Some(good) = self.good else { return f.write_str(&self.what) };
         write!(
             f,
-            "the backup is damaged or incomplete: {}; use another server's copy, or pass --to {good} to accept the \
+            "the backup is damaged or incomplete: {}; use another server's copy, or pass --at {good} to accept the \
              loss of all later transactions",
             self.what
         )

@@ -1,5 +1,4 @@
-//! Writes the tree of a backup into an empty data directory, for `quorate restore --data-dir` and
-//! `quorate snapshot restore`.
+//! Writes the tree of a backup into an empty data directory, for `quorate restore --data-dir`.
 //!
 //! Clients of the old ensemble may still be running. They must not resume their sessions on a tree that went back in
 //! time, and a server refuses a client that has seen a newer zxid than its own. So the restored snapshot has no
@@ -21,35 +20,16 @@ use quorate_core::wire::snapshot::FileEncoder;
 use quorate_core::wire::txn::{Txn, TxnHeader};
 use quorate_support::input::{self, Limit};
 use quorate_support::text;
-use serde::Serialize;
 
 use crate::Result;
-use crate::args::snapshot::{EPOCH_MAX, Restore};
-use crate::out::Out;
-use crate::replay::{self, Backup, Replayed};
+use crate::args::snapshot::EPOCH_MAX;
+use crate::replay;
 use crate::target;
 pub use crate::target::{Target, check_empty, is_unfinished};
 
 /// How many elections the old ensemble may have held since the backup. Zxids stay below 2^53, which JSON readers keep
 /// exact, for 31 restores in a row.
 const EPOCH_JUMP: Epoch = 0x1_0000;
-
-/// The result of the command in JSON.
-#[derive(Debug, Serialize)]
-struct Report {
-    file: String,
-    /// The last transaction of the backup.
-    zxid: String,
-    znodes: u64,
-    bytes: u64,
-    digest: String,
-    /// The zxid that the server starts from; `epoch` is its epoch.
-    start_zxid: String,
-    epoch: Epoch,
-    replayed_transactions: u64,
-    dropped_sessions: u64,
-    dropped_ephemerals: u64,
-}
 
 /// The tree of a backup as a new ensemble starts from it: without sessions, ephemeral znodes and members.
 #[derive(Debug)]
@@ -115,61 +95,6 @@ impl InitialState {
 /// The reason why a snapshot without a zxid cannot be restored into a data directory.
 pub const ZXID_UNKNOWN: &str =
     "cannot determine the snapshot's zxid: the file does not record it; rename the file to snapshot.ZXID";
-
-pub(super) fn run(options: &Restore) -> Result<bool> {
-    let target = Target::claim(&options.data_dir)?;
-    let mut out = Out::new();
-    let backup = Backup { path: &options.file, log_dir: options.log_dir.as_deref(), to: options.to };
-    let replayed = match backup.replay_for_restore(&mut out)? {
-        Ok(replayed) => replayed,
-        Err(what) => {
-            out.note(&format!("{what}; nothing was written"));
-            return Ok(false);
-        }
-    };
-    if !replayed.has_zxid() {
-        return Err(format!("{}: {ZXID_UNKNOWN}", replayed.source.shown()));
-    }
-    let Replayed { tree, source, transactions, .. } = replayed;
-    let zxid = tree.last_zxid();
-    let mut state = InitialState::new(tree, new_epoch(zxid.epoch(), options.epoch, &options.data_dir)?);
-    let (file, bytes) = state.write_to(target)?;
-    if let Some(warning) = state.warning() {
-        out.note(&format!("warning: {warning}"));
-    }
-    let start = state.start;
-    let report = Report {
-        file: text::path(&file.to_string_lossy()),
-        zxid: zxid.to_string(),
-        znodes: state.tree.node_count() as u64,
-        bytes,
-        digest: format!("{:#x}", state.tree.digest()),
-        start_zxid: start.to_string(),
-        epoch: start.epoch(),
-        replayed_transactions: transactions,
-        dropped_sessions: state.dropped_sessions,
-        dropped_ephemerals: state.dropped_ephemerals,
-    };
-    if options.json {
-        out.object(&report);
-        return Ok(true);
-    }
-    out.line(&format!(
-        "{}: {}, zxid {zxid}, digest {}",
-        report.file,
-        text::count(report.znodes, "znode"),
-        report.digest
-    ));
-    out.line(&format!("read {} and {} from the logs", source.shown(), text::count(transactions, "transaction")));
-    out.line(&format!(
-        "dropped {} and {}; the server starts at zxid {start} (epoch {})",
-        text::count(report.dropped_sessions, "session"),
-        text::count(report.dropped_ephemerals, "ephemeral znode"),
-        report.epoch
-    ));
-    out.line("restore the same backup on every member of the ensemble, then start them");
-    Ok(true)
-}
 
 /// Chooses the epoch of the restored snapshot, which must exceed every epoch that a client can have seen. `backup` is
 /// the highest epoch in the backup.

@@ -9,12 +9,15 @@ use quorate_core::ids::{SessionId, Zxid};
 use quorate_core::tree::node_digest;
 use quorate_core::wire::records::{Acl, Owner, StatPersisted};
 use quorate_core::wire::snapshot::{SnapSink, Trailer};
+use quorate_support::logging::print_error;
 use quorate_support::text;
+use quorate_support::time::Clock;
 use serde::Serialize;
 
 use crate::args::Snapshot;
 use crate::newest::load_newest;
 use crate::out::Out;
+use crate::point::{self, Refusal};
 use crate::replay::Backup;
 use crate::snapshot_file::load;
 use crate::sources::{self, DataFile};
@@ -24,7 +27,18 @@ pub(super) fn run(options: &Snapshot) -> Result<bool> {
     let Some(file) = &options.file else { return Err("expected a snapshot file or a directory".to_owned()) };
     let json = options.json;
     let mut out = Out::new();
-    let backup = Backup { path: file, log_dir: options.log_dir.as_deref(), to: options.to };
+    let log_dir = options.log_dir.as_deref();
+    let at = options.at.as_deref().map(|at| Clock::system()?.point("--at", at)).transpose()?;
+    let to = match at.map_or(Ok(None), |at| point::zxid_at(file, log_dir, at)) {
+        Ok(to) => to,
+        Err(Refusal::Unreadable(why)) => return Err(why),
+        Err(Refusal::Unavailable { what, nearest, .. }) => {
+            let nearest = nearest.map(|nearest| format!("; the nearest point is --at {}", nearest.zxid));
+            print_error(&format!("error: {what}{}", nearest.unwrap_or_default()));
+            return Ok(false);
+        }
+    };
+    let backup = Backup { path: file, log_dir, to };
     backup.refuse_nested_copy()?;
     if options.verify {
         return verify(file, json, &mut out);

@@ -8,9 +8,6 @@ use quorate_tls::ClientTls;
 
 /// The admin server that is queried if the command line names none.
 pub(super) const DEFAULT_ADDRESS: &str = "127.0.0.1:8080";
-/// The configuration of the first server of `quorate dev`, in that command's default directory.
-pub const DEV_CONFIG: &str = "quorate-data/server-1/zoo.cfg";
-
 /// Returns the admin server of a member of the ensemble that `config` describes. The TLS settings of the command line
 /// take precedence over those of the configuration.
 pub(super) fn member_admin(config: &ServerConfig, security: Option<&ClientTls>, address: String) -> AdminClient {

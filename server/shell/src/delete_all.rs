@@ -1,7 +1,7 @@
 //! The shell command `deleteall`.
 
 use quorate_client::failure::{At as _, Failure, Outcome};
-use quorate_client::internal::Leaves;
+use quorate_client::leaves::Leaves;
 use quorate_client::restore::Step;
 use quorate_client::subtree::{Progress, Subtree};
 use quorate_client::{Client, Error, Write, frame_limit};

@@ -93,12 +93,12 @@ pub(super) struct Discovery<'a> {
 
 impl<'a> Discovery<'a> {
     pub(super) fn new(target: &'a Target) -> Outcome<Self> {
-        if target.admin.len() + target.server.len() > SERVERS_MAX {
+        if target.admins().count() + target.named.server.len() > SERVERS_MAX {
             return Err(Failure::new(format!("more than {SERVERS_MAX} addresses")).hint("one running member is enough"));
         }
         // A member's own TLS settings apply unless the command line has others.
         let security =
-            if target.config.is_none() || target.tls.is_wanted() { security(&target.tls, None)? } else { None };
+            if target.config.is_none() || target.named.tls.is_wanted() { security(&target.named.tls, None)? } else { None };
         let read = |file: &Path| load(file, &Environment::of_process()).map_err(|e| e.to_string());
         let config = target.config.as_deref().map(read).transpose()?;
         Ok(Self { target, security, config })
@@ -107,7 +107,7 @@ impl<'a> Discovery<'a> {
     /// Returns the client port that is assumed for a member whose server line has none.
     pub(super) fn client_port(&self) -> u16 {
         let own = self.config.as_ref().and_then(|config| Some(config.client.as_ref()?.port));
-        own.or_else(|| port_of(self.target.server.first()?)).unwrap_or(DEFAULT_CLIENT_PORT)
+        own.or_else(|| port_of(self.target.named.server.first()?)).unwrap_or(DEFAULT_CLIENT_PORT)
     }
 
     /// Sends a four-letter word to a client port.
@@ -131,8 +131,8 @@ impl<'a> Discovery<'a> {
             let address = with_port(text.split('/').next().unwrap_or_default(), DEFAULT_CLIENT_PORT);
             Endpoint { admin: None, client: Some(address) }
         };
-        let mut named = self.target.admin.iter().map(|text| admin(text)).collect::<Result<Vec<_>, _>>()?;
-        named.extend(self.target.server.iter().map(|text| client(text)));
+        let mut named = self.target.admins().map(|text| admin(text)).collect::<Result<Vec<_>, _>>()?;
+        named.extend(self.target.named.server.iter().map(|text| client(text)));
         let mut results = in_parallel(&named, |endpoint| self.ask(endpoint.clone()));
         if named.is_empty() {
             results.push(self.ask(admin(DEFAULT_ADDRESS)?));
@@ -181,7 +181,7 @@ impl<'a> Discovery<'a> {
 
     /// Asks one server for its id and its members. Only Quorate's admin server lists them without a quorum.
     fn ask(&self, mut endpoint: Endpoint) -> Result<Response, String> {
-        if self.target.admin.is_empty() && endpoint.admin.is_none() {
+        if self.target.admins().next().is_none() && endpoint.admin.is_none() {
             endpoint.admin = endpoint.client.as_deref().and_then(|client| self.admin_next_to(client));
         }
         let mut response = Response::default();

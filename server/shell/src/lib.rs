@@ -41,11 +41,12 @@ use std::time::Duration;
 
 use quorate_client::failure::{At as _, Failure, Outcome};
 use quorate_client::{Address, Client, Error, Login, Phase, Settings, terminal};
+use quorate_config::args::DEFAULT_SERVER;
 use quorate_config::client_tls::security;
 use quorate_support::exit::Exit;
 use quorate_support::input::{self, Limit};
 use quorate_support::logging::print_error;
-use quorate_support::output::{self, print_line};
+use quorate_support::output::print_line;
 
 use editor::{Input, Terminal};
 pub use members::members;
@@ -61,8 +62,6 @@ const FIRST_PROMPT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The state that the shell keeps between commands.
 struct Shell {
     options: args::Shell,
-    /// The digest credentials of every session.
-    login: Option<String>,
     /// The connection string, as the user typed it.
     host: String,
     client: Client,
@@ -77,22 +76,16 @@ struct Shell {
 
 /// Runs `quorate cli`.
 pub fn shell(options: &args::Shell) -> ExitCode {
-    shell_with_login(options, None)
-}
-
-/// Runs `quorate cli`, and authenticates each of its sessions with these digest credentials.
-pub fn shell_with_login(options: &args::Shell, login: Option<String>) -> ExitCode {
     if let Some(word) = options.command.first().filter(|word| word.starts_with('-')) {
         print_error(&format!("error: unexpected option {word}; `quorate cli --help` lists them"));
         return Exit::Invalid.into();
     }
-    let code = match Shell::new(options.clone(), login) {
+    let code = match Shell::new(options.clone()) {
         Ok(mut shell) if options.command.is_empty() => shell.run_loop(),
         Ok(mut shell) => shell.run_once(),
         Err(failure) => report_failure(&failure),
     };
-    // A command that succeeded still fails if its output could not be written.
-    ExitCode::from(if code == 0 && output::is_output_lost() { 1 } else { code })
+    code.into()
 }
 
 fn report_failure(failure: &Failure) -> u8 {
@@ -101,22 +94,21 @@ fn report_failure(failure: &Failure) -> u8 {
 }
 
 impl Shell {
-    fn new(options: args::Shell, login: Option<String>) -> Outcome<Self> {
+    fn new(options: args::Shell) -> Outcome<Self> {
         let is_plain = options.is_plain();
         let screen = Arc::new(Screen::new(is_plain && !options.json, options.json));
+        let host = options.server.as_deref().unwrap_or(DEFAULT_SERVER).to_owned();
         if !is_plain {
-            print_line(&format!("Connecting to {}", options.server));
+            print_line(&format!("Connecting to {host}"));
             if options.command.is_empty() {
                 print_line("Welcome to ZooKeeper!");
                 // zkCli prints a line here too, and scripts count the lines of the banner.
                 print_line(if Self::is_interactive() { "Type `help` for help" } else { "JLine support is disabled" });
             }
         }
-        let host = options.server.clone();
-        let client = open(&options, login.as_deref(), &host, &screen)?;
+        let client = open(&options, &host, &screen)?;
         Ok(Self {
             options,
-            login,
             host,
             client,
             screen,
@@ -140,7 +132,7 @@ impl Shell {
     fn connect(&mut self, host: &str) -> Outcome {
         Address::parse(host)?;
         self.client.close();
-        self.client = open(&self.options, self.login.as_deref(), host, &self.screen)?;
+        self.client = open(&self.options, host, &self.screen)?;
         host.clone_into(&mut self.host);
         Ok(())
     }
@@ -252,7 +244,7 @@ impl Shell {
     }
 }
 
-fn open(options: &args::Shell, login: Option<&str>, host: &str, screen: &Arc<Screen>) -> Outcome<Client> {
+fn open(options: &args::Shell, host: &str, screen: &Arc<Screen>) -> Outcome<Client> {
     let settings = Settings {
         address: Address::parse(host)?,
         timeout: Duration::from_millis(options.timeout),
@@ -268,7 +260,7 @@ fn open(options: &args::Shell, login: Option<&str>, host: &str, screen: &Arc<Scr
     if options.waitforconnection {
         client.wait_for_connection(Duration::from_millis(options.timeout)).at("")?;
     }
-    if let Some(login) = login {
+    if let Some(login) = options.credentials.given() {
         client.login("digest", login.as_bytes()).at("")?;
     }
     Ok(client)

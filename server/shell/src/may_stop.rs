@@ -3,22 +3,22 @@
 
 mod member;
 
-use std::process::ExitCode;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate_client::admin::{AdminClient, Method};
 use quorate_client::health::StopDecision;
 use quorate_client::probe::Transport;
+use quorate_config::admin_address::host_of;
 use quorate_config::client_tls::security;
 use quorate_support::exit::Exit;
 use quorate_support::logging::{escaped, print_error};
 use quorate_support::output::print_line;
 use serde::Deserialize;
+use serde_json::json;
 
 use self::member::LocalMember;
 use crate::admin::DEFAULT_ADDRESS;
-pub use crate::admin::DEV_CONFIG;
 use crate::args::MayStop;
 use crate::screen::print_json;
 
@@ -65,56 +65,44 @@ fn ask_admin(admin: &AdminClient, server: Option<i64>) -> Result<MayStopResponse
 }
 
 /// Runs `quorate may-stop`, which retries until the answer is yes or `--wait` has elapsed.
-pub fn may_stop(options: &MayStop) -> ExitCode {
-    report(options, |response| {
-        let server = response.server.map(|sid| format!("s{sid}: ")).unwrap_or_default();
-        let [short, why] = [&response.short, &response.why].map(|text| text.as_deref().unwrap_or_default());
-        print_line(&escaped(&format!("{server}{short}. {why}")));
-    })
-}
-
-/// Runs `quorate may-stop --json`.
-pub fn may_stop_as_json(options: &MayStop) -> ExitCode {
-    report(options, |MayStopResponse { server, answer, short, why, error }| {
-        let may_stop = error.is_none();
-        print_json(
-            &serde_json::json!({ "server": server, "may_stop": may_stop, "answer": answer, "short": short, "why": why }),
-        );
-    })
-}
-
-fn report(options: &MayStop, print: impl FnOnce(&MayStopResponse)) -> ExitCode {
-    match final_answer(options) {
-        Ok(response) => {
-            print(&response);
-            if response.error.is_none() { Exit::Clean.into() } else { Exit::Unexpected.into() }
-        }
-        Err(why) => {
-            print_error(&why);
-            Exit::Invalid.into()
-        }
+#[must_use]
+pub fn may_stop(options: &MayStop) -> Exit {
+    let Ok(response) = final_answer(options).inspect_err(|why| print_error(why)) else { return Exit::Invalid };
+    let MayStopResponse { server, answer, short, why, error } = response;
+    let may_stop = error.is_none();
+    if options.json {
+        print_json(&json!({ "server": server, "may_stop": may_stop, "answer": answer, "short": short, "why": why }));
+    } else {
+        let server = server.map(|sid| format!("s{sid}: ")).unwrap_or_default();
+        print_line(&escaped(&format!("{server}{}. {}", short.unwrap_or_default(), why.unwrap_or_default())));
     }
+    if may_stop { Exit::Clean } else { Exit::Unexpected }
 }
 
 fn final_answer(options: &MayStop) -> Result<MayStopResponse, String> {
+    let target = &options.target;
+    if target.admin.len() > 1 || target.server.len() > 1 {
+        return Err("the answer is about one server; name only that one, and choose another member with --id".into());
+    }
+    let beside_client_port = target.server.first().map(|server| format!("{}:8080", host_of(server)));
+    let address = target.admin.first().or(beside_client_port.as_ref());
     // A member's own TLS settings apply unless the command line has others. JVMFLAGS may hold settings for the client
     // port.
-    let uses_client_tls = options.config.is_none() || options.tls.is_wanted();
-    let security = if uses_client_tls { security(&options.tls, None)? } else { None };
+    let uses_client_tls = options.config.is_none() || target.tls.is_wanted();
+    let security = if uses_client_tls { security(&target.tls, None)? } else { None };
     let member = options.config.as_deref().map(|file| LocalMember::load(file, security.clone())).transpose()?;
-    let address = if options.address.is_empty() { DEFAULT_ADDRESS } else { &options.address };
-    let admin = AdminClient::parse(address, Transport::of(security.as_deref()))?;
+    let admin = AdminClient::parse(address.map_or(DEFAULT_ADDRESS, String::as_str), Transport::of(security.as_deref()))?;
     let ask = || match &member {
         Some(Some(member)) if options.wait > 0 => member.ask_in_turn(),
         Some(Some(member)) => member.ask(),
         Some(None) => Ok(MayStopResponse::not_a_member()),
-        None if options.address.is_empty() => {
-            let answer = ask_admin(&admin, options.server);
+        None if address.is_none() => {
+            let answer = ask_admin(&admin, options.id);
             answer.map_err(|why| {
                 format!("{why}. For a server on another port, pass --admin HOST:PORT or --config zoo.cfg")
             })
         }
-        None => ask_admin(&admin, options.server),
+        None => ask_admin(&admin, options.id),
     };
     let (began, wait) = (Instant::now(), Duration::from_secs(options.wait));
     loop {

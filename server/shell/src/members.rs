@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use quorate_client::failure::{At as _, Failure, Outcome};
 use quorate_client::four_letter::FourLetterClient;
 use quorate_client::{Address, Client, Error, Login, Phase, Settings, terminal};
-use quorate_config::args::{LOGIN_VARIABLE, login_or_environment};
+use quorate_config::args::LOGIN_VARIABLE;
 use quorate_config::client_tls::security;
 use quorate_core::config::{Ensemble, Member, ReconfigArgs};
 use quorate_core::error::ErrorCode;
@@ -48,19 +48,23 @@ pub fn members(options: &Members) -> Exit {
 }
 
 fn run(options: &Members) -> Outcome {
-    if let Some(MembersCommand::Force { file, yes }) = &options.deed {
+    if options.is_offline() && options.has_connection() {
+        let failure = Failure::new("the connection options, such as --admin and --login, do not apply to a stopped server");
+        return Err(Failure { code: 2, ..failure.hint("omit them") });
+    }
+    if let Some(MembersCommand::Force { file, yes }) = &options.command {
         return force(file, *yes, options);
     }
-    if let Some(MembersCommand::Resolve { file, keep, yes }) = &options.deed {
+    if let Some(MembersCommand::Resolve { file, keep, yes }) = &options.command {
         return resolve(
             file.as_deref(),
             keep.map(Sid),
             *yes,
-            login_or_environment(options.login.as_deref()).as_deref(),
+            options.credentials.digest().as_deref(),
             options,
         );
     }
-    let (address, security) = (Address::parse(&options.server)?, security(&options.tls, None)?);
+    let (address, security) = (Address::parse(&options.target.connect_string())?, security(&options.target.tls, None)?);
     let four_letter = FourLetterClient::new(security.clone(), address.port());
     let login = Login::of(&options.sasl, None)?;
     let settings = Settings { address, timeout: Duration::from_secs(10), read_only: false, login, security };
@@ -76,11 +80,11 @@ fn run(options: &Members) -> Outcome {
 }
 
 fn run_with_session(client: &Client, options: &Members, four_letter: &FourLetterClient) -> Outcome {
-    if let Some(login) = login_or_environment(options.login.as_deref()) {
+    if let Some(login) = options.credentials.digest() {
         client.login("digest", login.as_bytes()).at("")?;
     }
     let current = active_config(client)?;
-    let (joining, leaving) = match options.deed.as_ref().unwrap_or(&MembersCommand::List) {
+    let (joining, leaving) = match options.command.as_ref().unwrap_or(&MembersCommand::List) {
         MembersCommand::List => {
             let status = EnsembleStatus::of(&current, &current, four_letter);
             status.show(options.json);

@@ -18,7 +18,7 @@ use quorate_core::event::Role;
 use quorate_core::ids::{Millis, Sid};
 use quorate_net::is_any;
 use quorate_support::exit::Exit;
-use quorate_support::output::{is_output_lost, print_line};
+use quorate_support::output::{print_line};
 use quorate_support::text::{name, size};
 use serde::Serialize;
 use serde_json::json;
@@ -308,8 +308,8 @@ pub fn status(options: &Status) -> ExitCode {
         report.print()
     }
     match report.verdict.level {
-        Severity::Good if !is_output_lost() => Exit::Clean.into(),
-        Severity::Good | Severity::Attention => Exit::Unexpected.into(),
+        Severity::Good => Exit::Clean.into(),
+        Severity::Attention => Exit::Unexpected.into(),
         Severity::Bad => NO_QUORUM.into(),
     }
 }

@@ -13,7 +13,7 @@ use quorate_client::admin::{AdminClient, Cause};
 use quorate_client::failure::{Failure, Outcome};
 use quorate_client::probe::in_parallel;
 use quorate_client::terminal::print_failure;
-use quorate_config::args::{LOGIN_VARIABLE, login_or_environment};
+use quorate_config::args::LOGIN_VARIABLE;
 use quorate_support::exit::Exit;
 use quorate_support::load_report::LoadReport;
 use quorate_support::output::{is_output_lost, print_bytes};
@@ -67,7 +67,7 @@ impl<'a> Sampler<'a> {
         let admin = admin.with_login(self.login.as_deref()).with_timeout(TIMEOUT);
         let report: LoadReport = admin.get(&format!("top?sort={}", rank.name())).map_err(|e| match e.cause {
             Cause::UnknownCommand => {
-                missing(format!("{}: ZooKeeper and older Quorate servers do not report their load", e.address))
+                missing(format!("{}: ZooKeeper does not report its load", e.address))
             }
             _ => Missing { is_denied: e.status == Some(401), ..missing(e.to_string()) },
         })?;
@@ -145,7 +145,7 @@ fn show_live(options: &Top, sampler: &mut Sampler<'_>, mut sample: Sample) -> Ou
 
 fn run(options: &Top) -> Outcome<Sample> {
     let discovery = Discovery::new(&options.target)?;
-    let mut sampler = with_progress(|| Sampler::new(&discovery, login_or_environment(options.login.as_deref())))?;
+    let mut sampler = with_progress(|| Sampler::new(&discovery, options.credentials.digest()))?;
     let first = with_progress(|| sampler.sample(options.sort));
     if first.servers.is_empty() {
         let errors: Vec<_> = first.missing.iter().map(Missing::text).collect();

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use quorate_client::probe::Probe;
 use quorate_config::admin_address::host_of;
+use quorate_config::args::DEFAULT_SERVER;
 use quorate_config::client_tls::security;
 use quorate_support::exit::Exit;
 use quorate_support::logging::print_error;
@@ -21,11 +22,12 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// Runs `quorate word`.
 #[must_use]
 pub fn word(options: &Word) -> Exit {
+    let server = options.server.as_deref().unwrap_or(DEFAULT_SERVER);
     let (exit, message) = match security(&options.tls, options.client_configuration.as_deref()) {
         Err(message) => (Exit::Invalid, message),
-        Ok(security) => match send(options, security.as_deref()) {
+        Ok(security) => match send(&options.word, server, security.as_deref()) {
             Ok(()) => return Exit::Clean,
-            Err(e) => (Exit::Unexpected, format!("cannot send {} to {}: {e}", options.word, options.server)),
+            Err(e) => (Exit::Unexpected, format!("cannot send {} to {server}: {e}", options.word)),
         },
     };
     print_error(&message);
@@ -33,9 +35,9 @@ pub fn word(options: &Word) -> Exit {
 }
 
 /// Sends the word and prints the response as it arrives.
-fn send(options: &Word, security: Option<&ClientTls>) -> io::Result<()> {
-    let (addresses, host) = (options.server.to_socket_addrs()?, host_of(&options.server));
-    let mut stream = Probe::new(security, TIMEOUT).send(addresses, host, options.word.as_bytes())?;
+fn send(word: &str, server: &str, security: Option<&ClientTls>) -> io::Result<()> {
+    let (addresses, host) = (server.to_socket_addrs()?, host_of(server));
+    let mut stream = Probe::new(security, TIMEOUT).send(addresses, host, word.as_bytes())?;
     let (mut buffer, mut responded) = ([0; 8192], false);
     loop {
         match stream.read(&mut buffer)? {

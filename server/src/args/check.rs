@@ -27,4 +27,7 @@ pub struct Check {
     /// Path of the configuration file to check
     #[arg(value_name = "ZOO.CFG")]
     pub file: PathBuf,
+    /// Instead, compare the members with those of the other servers, before a start
+    #[arg(long)]
+    pub peers: bool,
 }

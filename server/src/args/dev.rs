@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::builder::ArgPredicate;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 use quorate_sim_cli::args::seed_or_commit;
@@ -86,7 +87,7 @@ pub struct Dev {
     #[arg(long, value_name = "PORT")]
     pub api_port: Option<u16>,
     /// Extra line for every zoo.cfg, where it stays; {id} stands for the server id. May be repeated
-    #[arg(long = "set", alias = "config", value_name = "KEY=VALUE", value_parser = parse_setting)]
+    #[arg(long = "set", value_name = "KEY=VALUE", value_parser = parse_setting)]
     pub config: Vec<(String, String)>,
     /// Play the steps of this scenario file in real time
     #[arg(long, value_name = "FILE", group = "steps")]
@@ -105,24 +106,6 @@ pub struct Dev {
     /// Count the times of the steps from the command's first session, not from its start
     #[arg(long, requires = "steps")]
     pub wait_for_client: bool,
-    /// Print JSON, one object per line: the ports once the ensemble is ready, responses, and the story
-    #[arg(long)]
-    pub json: bool,
-    /// Minimum level of the log on standard error: error, warn, info, debug, trace; error if the command is repeated
-    #[arg(long, default_value = "warn")]
-    pub log_level: tracing::Level,
-    /// Format of log lines
-    #[arg(long, value_enum, default_value_t)]
-    pub log_format: LogFormat,
-    /// Command to run against the ensemble, with its arguments
-    #[arg(last = true, value_name = "COMMAND")]
-    pub command: Vec<OsString>,
-}
-
-/// The options with which `quorate dev` tests a command. The released [`Dev`] cannot gain fields for them.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Args)]
-#[non_exhaustive]
-pub struct Testing {
     /// Repeat the command, and lose the reply to each of its writes in turn
     #[arg(long, groups = ["steps", "generated"], requires = "command", conflicts_with_all = SINGLE_RUN)]
     pub each_reply: bool,
@@ -145,12 +128,26 @@ pub struct Testing {
     /// Exit with 7 if fewer faults meet the command
     #[arg(long, value_name = "N", requires = "command", conflicts_with = "line")]
     pub min_faults: Option<u64>,
+    /// Print JSON, one object per line: the ports once the ensemble is ready, responses, and the story
+    #[arg(long)]
+    pub json: bool,
+    /// Minimum level of the log on standard error: error, warn, info, debug, trace; error if the command is repeated
+    // The servers warn of every injected fault, which would bury the progress of many runs.
+    #[arg(long, default_value = "warn", default_value_if("each_reply", "true", "error"),
+        default_value_if("seeds", ArgPredicate::IsPresent, "error"))]
+    pub log_level: tracing::Level,
+    /// Format of log lines
+    #[arg(long, value_enum, default_value_t)]
+    pub log_format: LogFormat,
+    /// Command to run against the ensemble, with its arguments
+    #[arg(last = true, value_name = "COMMAND")]
+    pub command: Vec<OsString>,
 }
 
 /// The options that have no meaning when the command is repeated.
 const SINGLE_RUN: [&str; 4] = ["dir", "duration", "wait_for_client", "min_faults"];
 
-impl Testing {
+impl Dev {
     /// Returns whether the command is repeated.
     pub(crate) const fn is_search(&self) -> bool {
         self.each_reply || self.seeds.is_some()

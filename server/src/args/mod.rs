@@ -1,45 +1,43 @@
 //! The definition of the command line and its help texts. The commands are implemented in other modules and packages.
 
-pub mod check;
-pub mod dev;
-mod invocation;
-pub mod serve;
+mod check;
+pub(crate) mod dev;
+mod serve;
 
-use clap::{Parser, Subcommand};
+use std::ffi::OsString;
+use std::fmt::Write as _;
+
+use clap::{CommandFactory as _, FromArgMatches as _, Parser};
 use quorate_backup::args::{BACKUP_EXAMPLES, Backup, CHANGES_EXAMPLES, Changes};
-pub use quorate_config::args::Sasl;
-pub use quorate_config::args::Tls;
-use quorate_inspect::args::history::HISTORY_EXAMPLES;
-pub use quorate_inspect::args::history::History;
-use quorate_inspect::args::log::LOG_EXAMPLES;
-pub use quorate_inspect::args::log::Log;
-use quorate_inspect::args::repair::REPAIR_EXAMPLES;
-pub use quorate_inspect::args::repair::Repair;
-use quorate_inspect::args::snapshot::SNAPSHOT_EXAMPLES;
-pub use quorate_inspect::args::snapshot::Snapshot;
+use quorate_inspect::args::history::{HISTORY_EXAMPLES, History};
+use quorate_inspect::args::log::{LOG_EXAMPLES, Log};
+use quorate_inspect::args::repair::{REPAIR_EXAMPLES, Repair};
+use quorate_inspect::args::snapshot::{SNAPSHOT_EXAMPLES, Snapshot};
 use quorate_restore::args::{RESTORE_EXAMPLES, Restore};
-use quorate_shell::args::cli::SHELL_EXAMPLES;
-pub use quorate_shell::args::cli::Shell;
-use quorate_shell::args::digest::DIGEST_EXAMPLES;
-pub use quorate_shell::args::digest::Digest;
-use quorate_shell::args::may_stop::MAY_STOP_EXAMPLES;
-pub use quorate_shell::args::may_stop::MayStop;
-use quorate_shell::args::members::MEMBERS_EXAMPLES;
-pub use quorate_shell::args::members::Members;
-use quorate_shell::args::status::{STATUS_EXAMPLES, TOP_EXAMPLES};
-pub use quorate_shell::args::status::{Status, Top};
-use quorate_shell::args::word::WORD_EXAMPLES;
-pub use quorate_shell::args::word::Word;
-pub use quorate_sim_cli::args::Sim;
+use quorate_shell::args::cli::{SHELL_EXAMPLES, Shell, with_two_dashes};
+use quorate_shell::args::digest::{DIGEST_EXAMPLES, Digest};
+use quorate_shell::args::may_stop::{MAY_STOP_EXAMPLES, MayStop};
+use quorate_shell::args::members::{MEMBERS_EXAMPLES, Members};
+use quorate_shell::args::status::{STATUS_EXAMPLES, Status, TOP_EXAMPLES, Top};
+use quorate_shell::args::word::{WORD_EXAMPLES, Word};
+use quorate_sim_cli::args::Sim;
 
 use check::CHECK_EXAMPLES;
 pub use check::Check;
 use dev::DEV_EXAMPLES;
 pub use dev::Dev;
-#[doc(hidden)]
-pub use invocation::Invocation;
 use serve::SERVE_EXAMPLES;
 pub use serve::Serve;
+
+/// The commands by task, as `quorate --help` lists them.
+const GROUPS: [(&str, &[&str]); 6] = [
+    ("Server commands", &["serve", "check", "config-reference", "digest"]),
+    ("Client commands", &["cli", "changes", "word"]),
+    ("Operations commands", &["status", "top", "members", "may-stop"]),
+    ("Backup commands", &["backup", "restore"]),
+    ("Data file commands", &["log", "snapshot", "history", "repair"]),
+    ("Testing commands", &["dev", "sim"]),
+];
 
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (ZooKeeper 3.9.6)");
 
@@ -56,14 +54,6 @@ Any ZooKeeper client can connect: kazoo, the Java and C clients, zkCli.sh -serve
 /// A ZooKeeper-compatible coordination service.
 #[derive(Debug, Parser)]
 #[command(name = "quorate", version = VERSION, after_help = EXAMPLES, arg_required_else_help = true)]
-pub struct Cli {
-    /// The subcommand to run.
-    #[command(subcommand)]
-    pub command: Command,
-}
-
-/// The subcommands.
-#[derive(Debug, Subcommand)]
 pub enum Command {
     /// Run one server from a ZooKeeper configuration file
     #[command(after_help = SERVE_EXAMPLES)]
@@ -122,17 +112,46 @@ pub enum Command {
     Repair(Repair),
 }
 
+impl Command {
+    /// Parses the arguments of a process, the first of which is the program's name.
+    pub fn from_arguments(arguments: impl IntoIterator<Item = OsString>) -> Result<Self, clap::Error> {
+        let grammar = Self::command();
+        let template = help_template(&grammar);
+        Self::from_arg_matches(&grammar.help_template(template).try_get_matches_from(with_two_dashes(arguments))?)
+    }
+}
+
+/// Lists the commands under the headings of [`GROUPS`]. clap can only list them under one.
+fn help_template(grammar: &clap::Command) -> String {
+    let (heading, literal) = (grammar.get_styles().get_header(), grammar.get_styles().get_literal());
+    let width = grammar.get_subcommands().map(|command| command.get_name().len()).max().unwrap_or(0);
+    let mut text = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
+    for (group, names) in GROUPS {
+        let _ = writeln!(text, "\n{heading}{group}:{heading:#}");
+        for name in names {
+            let about = grammar.find_subcommand(name).and_then(clap::Command::get_about).expect("a command has help");
+            let _ = writeln!(text, "  {literal}{name:width$}{literal:#}  {about}");
+        }
+    }
+    text + &format!("\n{heading}Options:{heading:#}\n{{options}}{{after-help}}")
+}
+
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
-    use clap::Parser as _;
-
-    use super::{Cli, Command};
+    use super::*;
 
     #[test]
-    fn may_stop_finds_the_default_dev_ensemble() {
-        let Command::Dev(dev) = Cli::parse_from(["quorate", "dev"]).command else { unreachable!() };
-        assert_eq!(Path::new(".").join(quorate_shell::may_stop::DEV_CONFIG), dev.dir.join("server-1/zoo.cfg"));
+    fn the_grammar_is_valid() {
+        Command::command().debug_assert();
+    }
+
+    #[test]
+    fn every_command_is_in_one_group() {
+        let grammar = Command::command();
+        let mut commands: Vec<&str> = grammar.get_subcommands().map(clap::Command::get_name).collect();
+        let mut grouped: Vec<&str> = GROUPS.iter().flat_map(|(_, names)| *names).copied().collect();
+        commands.sort_unstable();
+        grouped.sort_unstable();
+        assert_eq!(grouped, commands);
     }
 }

@@ -66,11 +66,6 @@ pub struct Serve {
     /// Maximum recording size in MiB [default: quorate.recordSize, or 64]
     #[arg(long, value_name = "MIB", requires = "record", value_parser = clap::value_parser!(u32).range(8..=1 << 20))]
     pub record_size: Option<u32>,
-}
-
-/// The options of `quorate serve` that override the keys `quorate.join*`.
-#[derive(Debug, Args)]
-pub(super) struct Joining {
     /// Manage the membership among these hosts, or those of a pattern with {ordinal} (from 0) or {id} (from 1)
     #[arg(long, value_name = "HOST,...")]
     join: Option<String>,
@@ -82,9 +77,10 @@ pub(super) struct Joining {
     id: Option<String>,
 }
 
-impl Joining {
-    pub(super) fn overrides(self) -> Vec<Override> {
-        let all = [(join::LIST, "--join", self.join), (join::SIZE, "--size", self.size), (join::ID, "--id", self.id)];
-        all.into_iter().filter_map(|(key, option, value)| Some((key, option, value?))).collect()
+impl Serve {
+    /// Returns the keys `quorate.join*` that the options set.
+    pub(crate) fn overrides(&self) -> Vec<Override> {
+        let all = [(join::LIST, "--join", &self.join), (join::SIZE, "--size", &self.size), (join::ID, "--id", &self.id)];
+        all.into_iter().filter_map(|(key, option, value)| Some((key, option, value.clone()?))).collect()
     }
 }

@@ -18,8 +18,7 @@ use quorate_support::output::print_line;
 use crate::args::Check;
 
 /// Runs `quorate check --peers`.
-#[must_use]
-pub fn check_peers(options: &Check) -> Exit {
+pub(super) fn check(options: &Check) -> Exit {
     let (message, exit) = match load(&options.file, &Environment::of_process()).map(|config| compare(&config)) {
         Ok(Ok(())) => return Exit::Clean,
         Ok(Err(conflict)) => (conflict, Exit::Unexpected),

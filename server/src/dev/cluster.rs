@@ -33,9 +33,6 @@ use super::ledger::Ledger;
 use super::plan::Site;
 use crate::member;
 
-/// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
-const LOG_TARGET: &str = "quorate_server::crew";
-
 /// The delay before a server that panicked is restarted.
 const RESTART_PAUSE: Duration = Duration::from_secs(1);
 /// How long to wait for the servers to stop before the process exits anyway.
@@ -505,7 +502,7 @@ impl DevCluster {
                 Some(until) => match self.events.recv_timeout(until.saturating_duration_since(Instant::now())) {
                     Ok(event) => Some(event),
                     Err(_) => {
-                        warn!(target: LOG_TARGET, "{left} servers did not stop in time; exiting anyway");
+                        warn!("{left} servers did not stop in time; exiting anyway");
                         return exit;
                     }
                 },
@@ -576,19 +573,19 @@ fn reload(config: &mut ServerConfig) {
             new.warnings
                 .iter()
                 .filter(|w| !config.warnings.contains(w))
-                .for_each(|warning| warn!(target: LOG_TARGET, "{warning}"));
+                .for_each(|warning| warn!("{warning}"));
             *config = new;
         }
         Ok(_) => {
-            warn!(target: LOG_TARGET, "{}: a data directory has changed; starting with the previous configuration",
+            warn!("{}: a data directory has changed; starting with the previous configuration",
                 file.display())
         }
-        Err(e) => warn!(target: LOG_TARGET, "{e}; starting with the previous configuration"),
+        Err(e) => warn!("{e}; starting with the previous configuration"),
     }
 }
 
 fn log_panic(sid: Sid) {
-    error!(target: LOG_TARGET, "server {sid} panicked, which is a bug in Quorate; restarting it from its data on disk");
+    error!("server {sid} panicked, which is a bug in Quorate; restarting it from its data on disk");
 }
 
 fn run_once(shared: &Arc<Shared>, index: usize, config: &ServerConfig) -> ExitReason {

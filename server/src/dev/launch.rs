@@ -10,7 +10,7 @@ use tracing::{error, warn};
 
 use super::cluster::DevCluster;
 use super::plan::{MAX_SERVERS, Plan, SUPER_DIGEST, SUPER_LOGIN, Site, check_settings};
-use super::{LOG_TARGET, api, control};
+use super::{api, control};
 use crate::args::Dev;
 use crate::serve::{prepare, refuse_mutants, report};
 
@@ -23,7 +23,7 @@ pub(super) struct Launched {
 
 /// Logs an error and returns its exit code.
 pub(super) fn fail(exit: Exit, why: impl std::fmt::Display) -> Exit {
-    error!(target: LOG_TARGET, "{why}");
+    error!("{why}");
     exit
 }
 
@@ -61,8 +61,7 @@ pub(super) fn launch(options: &Dev) -> Result<Launched, Exit> {
     servers.set_site(site);
     api::serve(api_port, &servers).map_err(cannot_start)?;
     if let Err(e) = control::listen(&options.dir, servers) {
-        warn!(target: LOG_TARGET,
-            "cannot create the control socket in {}: {e}; commands from other terminals will not work",
+        warn!("cannot create the control socket in {}: {e}; commands from other terminals will not work",
             options.dir.display());
     }
     Ok(Launched { cluster, greeting: plan.greeting_with(&options.dir, &more), locks })
@@ -83,7 +82,7 @@ fn write_and_load(options: &Dev, plan: &Plan) -> Result<Vec<ServerConfig>, Exit>
                     Err(_) => fs::remove_file(file),
                 };
             }
-            error!(target: LOG_TARGET, "the lines of --set were not kept");
+            error!("the lines of --set were not kept");
         }
         exit
     })

@@ -4,14 +4,14 @@ mod action;
 mod api;
 mod chaos;
 mod child;
-pub mod cluster;
-pub mod control;
+mod cluster;
+mod control;
 mod launch;
 mod ledger;
 mod operations;
 mod outcome;
 mod perform;
-pub mod plan;
+mod plan;
 mod player;
 mod ports;
 mod run;
@@ -27,21 +27,17 @@ use std::time::Duration;
 
 use quorate_support::exit::Exit;
 use quorate_support::logging::{self, LogTarget};
-use quorate_support::output::{is_output_lost, print, print_line};
+use quorate_support::output::{print, print_line};
 use quorate_support::signals;
 use quorate_support::text::json;
 
 use crate::args::Dev;
-use crate::args::dev::Testing;
 use cluster::is_settled;
 use launch::{Launched, cannot_start, launch};
 use status::Status;
 
-pub use plan::Plan;
+use plan::Plan;
 pub use target::choose_ensemble;
-
-/// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
-const LOG_TARGET: &str = "quorate_server::serve";
 
 /// The variable that tells a command of a dev cluster the connect string.
 const CONNECT_VARIABLE: &str = "QUORATE_CONNECT";
@@ -50,57 +46,27 @@ const DIR_VARIABLE: &str = "QUORATE_DEV_DIR";
 /// How long the greeting waits for the other servers once there is a leader.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Runs `quorate dev`. Any failure of a command after `--` is reported as [`Exit::Unexpected`].
-#[must_use]
-pub fn dev(options: &Dev) -> Exit {
-    match dispatch(options, &Testing::default()) {
-        Ok(0) => Exit::Clean,
-        Ok(_) => Exit::Unexpected,
-        Err(exit) => exit,
-    }
-}
-
 /// Runs `quorate dev`, and returns the exit code of the process.
-pub fn dev_with_exit_code(options: &Dev) -> ExitCode {
-    dev_with_testing(options, &Testing::default())
+pub fn dev(options: &Dev) -> ExitCode {
+    dispatch(options).unwrap_or_else(Exit::code).into()
 }
 
-/// Like [`dev_with_exit_code`], with the options for which [`Dev`] has no fields.
-#[doc(hidden)]
-pub fn dev_with_testing(options: &Dev, testing: &Testing) -> ExitCode {
-    match dispatch(options, testing).unwrap_or_else(Exit::code) {
-        0 if is_output_lost() => Exit::Unexpected.into(),
-        code => code.into(),
-    }
-}
-
-fn dispatch(options: &Dev, testing: &Testing) -> Result<u8, Exit> {
-    if let Some(words) = command_for_running_cluster(options, testing) {
-        return send_to_running_cluster(options, words).map(|()| 0);
+fn dispatch(options: &Dev) -> Result<u8, Exit> {
+    if !options.line.is_empty() {
+        return send_to_running_cluster(options, options.line.clone()).map(|()| 0);
     }
     logging::start(options.log_format, LogTarget::Stderr, options.log_level);
     logging::log_panics();
     let is_run = options.scenario.is_some() || options.chaos.is_some() || !options.command.is_empty();
-    let result = if testing.is_search() {
-        search::search(options, testing)
+    let result = if options.is_search() {
+        search::search(options)
     } else if is_run {
-        run::run(options, testing)
+        run::run(options)
     } else {
         serve_until_stopped(options).map(|()| 0)
     };
     logging::flush();
     result
-}
-
-fn command_for_running_cluster(options: &Dev, testing: &Testing) -> Option<Vec<String>> {
-    if !options.line.is_empty() {
-        return Some(options.line.clone());
-    }
-    // `quorate dev -- kill 2` has always meant server 2, and must not start to mean process 2.
-    let words: Vec<String> = options.command.iter().map(|word| word.to_string_lossy().into_owned()).collect();
-    let name = words.first()?.split_whitespace().next()?;
-    let is_run = options.scenario.is_some() || options.chaos.is_some() || *testing != Testing::default();
-    (!is_run && ["kill", "stop", "start", "cut", "heal"].contains(&name)).then_some(words)
 }
 
 /// Sends a command to the running `quorate dev`, and prints the response.

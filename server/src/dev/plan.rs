@@ -17,9 +17,6 @@ use tracing::warn;
 use super::ports::{self, PortClaim};
 use crate::args::Dev;
 
-/// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
-const LOG_TARGET: &str = "quorate_server::dev";
-
 /// How many consecutive ports are tried in the search for a free one.
 const PORT_SEARCH_RANGE: u16 = 1000;
 
@@ -134,8 +131,7 @@ impl Plan {
                 Member { sid, client_port: requested, quorum_port: 0, election_port: 0, admin_port: 0, dir, observer };
             let client_port = wanted.entry(sid).or_insert(new).client_port;
             if client_port != requested {
-                warn!(target: LOG_TARGET,
-                    "server {sid} keeps the client port {client_port}: after a reconfiguration the ports are part of \
+                warn!("server {sid} keeps the client port {client_port}: after a reconfiguration the ports are part of \
                      the data; use another --dir for other ports"
                 );
             }

@@ -28,9 +28,8 @@ use super::player::{Player, too_few_faults};
 use super::script::Playable;
 use super::status::Status;
 use super::watchdog::Watchdog;
-use super::{CONNECT_VARIABLE, DIR_VARIABLE, LOG_TARGET, control, ports};
+use super::{CONNECT_VARIABLE, DIR_VARIABLE, control, ports};
 use crate::args::Dev;
-use crate::args::dev::Testing;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long the servers may take to serve, at the start and again before the expectations are checked.
@@ -128,7 +127,7 @@ impl Drop for TempDir {
             remove()
         };
         if let Err(e) = remove().or_else(remove_again) {
-            warn!(target: LOG_TARGET, "cannot remove {}: {e}", self.path.display());
+            warn!("cannot remove {}: {e}", self.path.display());
         }
     }
 }
@@ -140,11 +139,11 @@ pub(super) fn refuse(why: String) -> Exit {
 }
 
 /// Returns the exit code of the process.
-pub(super) fn run(options: &Dev, testing: &Testing) -> Result<u8, Exit> {
+pub(super) fn run(options: &Dev) -> Result<u8, Exit> {
     let (mut options, as_json) = (options.clone(), options.json);
     check_size(&options).map_err(refuse)?;
     let script = Playable::load(&mut options).map_err(refuse)?;
-    let outcome = match run_once(options, testing, script, None, &Interruptions::watch()?) {
+    let outcome = match run_once(options, script, None, &Interruptions::watch()?) {
         Ok(outcome) => outcome,
         Err(code) => return Ok(code),
     };
@@ -161,7 +160,6 @@ pub(super) fn run(options: &Dev, testing: &Testing) -> Result<u8, Exit> {
 /// run prints only errors. The error is the exit code of a run that the ensemble or the command could not carry out.
 pub(super) fn run_once(
     mut options: Dev,
-    testing: &Testing,
     script: Option<Playable>,
     output: Option<File>,
     interruptions: &Interruptions,
@@ -177,7 +175,7 @@ pub(super) fn run_once(
     let Launched { cluster, locks, .. } = launch(&options).map_err(Exit::code)?;
     let (servers, sender) = (cluster.stopper(), interruptions.sender.clone());
     let waiter = thread::spawn(move || _ = sender.send(Interruption::Stopped(cluster.wait(|| ()))));
-    let outcome = Run { options: &options, testing, servers: &servers, interruptions }.supervise(script, output);
+    let outcome = Run { options: &options, servers: &servers, interruptions }.supervise(script, output);
     servers.stop();
     let _ = waiter.join();
     servers.proxy().stop();
@@ -190,7 +188,6 @@ pub(super) fn run_once(
 
 struct Run<'a> {
     options: &'a Dev,
-    testing: &'a Testing,
     servers: &'a ClusterControl,
     interruptions: &'a Interruptions,
 }
@@ -257,7 +254,7 @@ impl Run<'_> {
             return Err(interruption.exit_code());
         }
         let command_exit_code = command.as_mut().and_then(UserCommand::exit_code);
-        let too_few = self.testing.min_faults.and_then(|min| too_few_faults(self.servers, min));
+        let too_few = self.options.min_faults.and_then(|min| too_few_faults(self.servers, min));
         progress.unmet_expectations.extend(too_few.map(|what| format!("--min-faults: {what}")));
         let (story, application) = (self.servers.journal().story(), self.servers.journal().application());
         let server_panics = self.servers.panics();
@@ -286,7 +283,7 @@ impl Run<'_> {
     /// The run ends with the command. After a successful one, a scenario with expectations is still played to its end.
     fn wait_for_end(&self, command: Option<&mut UserCommand>, player: Option<&Player>) -> Result<(), Interruption> {
         if let Some(command) = command {
-            let deadline = self.testing.timeout.map(|timeout| Instant::now() + timeout);
+            let deadline = self.options.timeout.map(|timeout| Instant::now() + timeout);
             self.wait_until(|| command.exit_code().is_some() || deadline.is_some_and(|time| Instant::now() > time))?;
             self.servers.journal().application_exited();
             command.exit_code().ok_or(Interruption::Timeout)?;

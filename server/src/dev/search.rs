@@ -22,7 +22,6 @@ use super::outcome::Outcome;
 use super::run::{Interruptions, SERVER_FAILED, TempDir, refuse, run_once};
 use super::script::Playable;
 use crate::args::Dev;
-use crate::args::dev::Testing;
 
 const DEFAULT_FILE: &str = "quorate-failure.json";
 /// A run with faults may take this many times as long as the one without, plus the faults and [`TIMEOUT_SLACK`].
@@ -90,7 +89,6 @@ enum Stop {
 
 struct Search<'a> {
     options: &'a Dev,
-    testing: &'a Testing,
     interruptions: Interruptions,
     file: PathBuf,
     /// Holds the output of the latest run, and of the failure that will be reported.
@@ -105,14 +103,13 @@ struct Search<'a> {
 }
 
 /// Returns the exit code of the process.
-pub(super) fn search(options: &Dev, testing: &Testing) -> Result<u8, Exit> {
-    let choices = Choices::named(&testing.faults, options).map_err(refuse)?;
+pub(super) fn search(options: &Dev) -> Result<u8, Exit> {
+    let choices = Choices::named(&options.faults, options).map_err(refuse)?;
     let file = options.save_scenario.clone().unwrap_or_else(|| DEFAULT_FILE.into());
     check_writable([&*file, &log_file(&file)]).map_err(refuse)?;
     let (interruptions, scratch) = (Interruptions::watch()?, TempDir::new()?);
     let mut search = Search {
         options,
-        testing,
         interruptions,
         file,
         scratch,
@@ -143,13 +140,13 @@ impl Search<'_> {
         let Outcome { application, story, .. } = self.run("without faults", &[])?.outcome;
         self.baseline = Some(Duration::from_millis(story.duration_ms));
         let writes = &application.successful_writes;
-        match self.testing.seeds.clone() {
+        match self.options.seeds.clone() {
             _ if application.requests == 0 => Ok(()),
             Some(mut seeds) => {
                 seeds.try_for_each(|seed| self.attempt(&format!("seed {seed}"), choices.steps(seed, &application)))
             }
             None => {
-                let count = self.testing.max_replies.map_or(writes.len(), |max| writes.len().min(max as usize));
+                let count = self.options.max_replies.map_or(writes.len(), |max| writes.len().min(max as usize));
                 self.spared_replies = writes.len() - count;
                 let mut chosen = (0..count).map(|i| writes[i * writes.len() / count]);
                 chosen.try_for_each(|n| self.attempt(&format!("lost reply to write {n}"), vec![Step::drop_reply(n)]))
@@ -219,16 +216,15 @@ impl Search<'_> {
     fn run(&mut self, label: &str, steps: &[Step]) -> Result<Trial, Stop> {
         let faults: Duration = steps.iter().map(|step| step.lasts).sum();
         let allowed = self.baseline.map(|baseline| baseline * TIMEOUT_FACTOR + faults + TIMEOUT_SLACK);
-        let timeout = self.testing.timeout.or(allowed.map(|allowed| Duration::from_secs(allowed.as_secs())));
+        let timeout = self.options.timeout.or(allowed.map(|allowed| Duration::from_secs(allowed.as_secs())));
         let scenario = chaos::scenario(label, self.options, timeout.unwrap_or(TIMEOUT_SLACK), steps);
-        let mut options = self.options.clone();
+        let mut options = Dev { timeout, ..self.options.clone() };
         let script = Playable::parse(label, &scenario, &mut options).map_err(|why| Stop::Exit(refuse(why).code()))?;
         let output = File::create(self.output()).map_err(|e| Stop::Exit(cannot_write(&self.output(), &e)))?;
 
         self.runs += 1;
         note(&format!("quorate dev: run {}: {label}", self.runs));
-        let testing = Testing { timeout, ..self.testing.clone() };
-        let outcome = run_once(options, &testing, Some(script), Some(output), &self.interruptions);
+        let outcome = run_once(options, Some(script), Some(output), &self.interruptions);
         if let Some(signal) = self.interruptions.signal() {
             return Err(Stop::Exit(exit_code_for_signal(signal)));
         }
@@ -291,7 +287,7 @@ impl Search<'_> {
             }
             return self.report(Verdict::Passed, 0, message);
         }
-        let why = match (self.runs, &self.testing.seeds) {
+        let why = match (self.runs, &self.options.seeds) {
             (1, Some(_)) => "it sent no request to $QUORATE_CONNECT without TLS",
             (1, None) => "it made no successful write to $QUORATE_CONNECT without TLS",
             _ => "try more seeds or other faults",

@@ -7,21 +7,19 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::ArgMatches;
-use clap::parser::ValueSource;
 use quorate_client::admin::{AdminClient, Cause, Method};
 use quorate_client::health::report::parse_srvr;
 use quorate_client::probe::{Probe, Transport};
 use quorate_config::admin_address::{admin_address, host_of};
 use quorate_config::{Environment, ServerConfig, load};
 use quorate_core::ids::Sid;
-use quorate_shell::args::members::MembersCommand;
+use quorate_shell::args::status::{Status, Top};
 use quorate_support::logging::print_error;
 
 use super::cluster::loopback;
 use super::plan::{MAX_SERVERS, server_dir};
 use super::{CONNECT_VARIABLE, DIR_VARIABLE, control};
-use crate::args::{Command, Status, Top};
+use crate::args::Command;
 
 /// The default directory of `quorate dev`.
 const DEV_DIR: &str = "quorate-data";
@@ -142,51 +140,46 @@ impl Search {
     }
 }
 
-/// Fills in the servers of a command whose command line names none. `matches` is that command line.
-pub fn choose_ensemble(command: &mut Command, matches: &ArgMatches) -> Result<(), String> {
+/// Fills in the servers of a command whose command line names none.
+pub fn choose_ensemble(command: &mut Command) -> Result<(), String> {
     let search = Search::of_process();
-    let lacks_server =
-        || matches.subcommand().is_some_and(|(_, own)| own.value_source("server") != Some(ValueSource::CommandLine));
-    let set = |server: &mut String, found: Option<&str>| found.into_iter().for_each(|found| found.clone_into(server));
     let split = |servers: Option<&str>| servers.iter().flat_map(|all| all.split(',')).map(str::to_owned).collect();
     match command {
-        Command::Cli(options) if lacks_server() => {
-            set(&mut options.server, search.find(Port::Client)?.connect.as_deref());
+        Command::Cli(options) if options.server.is_none() => options.server = search.find(Port::Client)?.connect,
+        Command::Word(options) if options.server.is_none() => {
+            options.server = search.find(Port::Client)?.first_server().map(str::to_owned);
         }
-        Command::Word(options) if lacks_server() => set(&mut options.server, search.find(Port::Client)?.first_server()),
-        Command::Restore(options) if lacks_server() && options.is_online() => {
+        Command::Restore(options) if options.connection.target.server.is_empty() && options.is_online() => {
             let (found, target) = (search.find(Port::Client)?, &mut options.connection.target);
             target.server = split(found.connect.as_deref());
             if target.admin.is_empty() && quorate_backup::Source::is_backup(&options.from) {
                 target.admin = found.admins;
             }
         }
-        Command::Members(options) if lacks_server() && !is_offline(options.deed.as_ref()) => {
-            let target = search.find(Port::Client)?;
-            set(&mut options.server, target.servers());
-            if options.admin.is_empty() {
-                options.admin = target.admins;
+        Command::Members(options) if options.target.server.is_empty() && !options.is_offline() => {
+            let found = search.find(Port::Client)?;
+            options.target.server = split(found.servers());
+            if options.target.admin.is_empty() {
+                options.target.admin = found.admins;
             }
         }
-        Command::Status(Status { target, .. }) | Command::Top(Top { target, .. })
-            if target.admin.is_empty() && target.server.is_empty() && target.config.is_none() =>
-        {
+        Command::Status(Status { target, .. }) | Command::Top(Top { target, .. }) if target.is_empty() => {
             let found = search.find(Port::Admin)?;
             if found.config.is_none() {
-                target.server = split(found.servers());
+                target.named.server = split(found.servers());
             }
             target.config = found.config;
         }
-        Command::MayStop(options) if options.address.is_empty() && options.config.is_none() => {
+        Command::MayStop(options) if options.target.is_empty() && options.config.is_none() => {
             let target = search.find(Port::Admin)?;
             // Any member can answer for a server that is named. Otherwise the question is about the one on this
             // machine, which a connect string does not identify.
-            let listed = target.first_server().filter(|_| options.server.is_some());
+            let listed = target.first_server().filter(|_| options.id.is_some());
             let beside_client_port = listed.map(|s| format!("{}:{}", host_of(s), search.admin_port));
             if let Some(address) = target.admins.into_iter().next().or(beside_client_port) {
                 // The answer is not about the server that the caller may have in mind.
                 print_error(&format!("asking {address}"));
-                options.address = address;
+                options.target.admin = vec![address];
             }
         }
         Command::Backup(quorate_backup::args::Backup { connection, command: None, .. })
@@ -200,10 +193,6 @@ pub fn choose_ensemble(command: &mut Command, matches: &ArgMatches) -> Result<()
         _ => {}
     }
     Ok(())
-}
-
-const fn is_offline(command: Option<&MembersCommand>) -> bool {
-    matches!(command, Some(MembersCommand::Force { .. } | MembersCommand::Resolve { file: Some(_), .. }))
 }
 
 #[cfg(test)]

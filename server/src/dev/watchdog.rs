@@ -8,7 +8,6 @@ use std::process::{Child, Command, Stdio};
 
 use tracing::warn;
 
-use super::LOG_TARGET;
 
 /// A shell that waits for the end of a pipe that only this process holds. Dropping it cancels the clean-up.
 pub(super) struct Watchdog(Option<Child>);
@@ -35,7 +34,7 @@ impl Watchdog {
         shell.args(["-c", &format!("read -r line; {script}"), "quorate-dev-watchdog"]).arg(argument);
         // In a group of its own, it survives a signal to the group of this process.
         let child = shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0).spawn();
-        let warn = |e: &_| warn!(target: LOG_TARGET, "cannot run /bin/sh: {e}; nothing will clean up after a SIGKILL");
+        let warn = |e: &_| warn!("cannot run /bin/sh: {e}; nothing will clean up after a SIGKILL");
         Self(child.inspect_err(warn).ok())
     }
 }

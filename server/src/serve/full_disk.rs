@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use quorate_config::ServerConfig;
-use quorate_inspect::internal::purge_stopped_server;
+use quorate_inspect::purge_stopped_server;
 use tracing::{info, warn};
 
 use crate::member;

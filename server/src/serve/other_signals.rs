@@ -12,9 +12,6 @@ use signal_hook::iterator::Signals;
 use signal_hook::low_level::signal_name;
 use tracing::info;
 
-/// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
-const LOG_TARGET: &str = "quorate_server::serve";
-
 /// Logs the state of the server at SIGQUIT, with which a JVM is asked for a thread dump.
 #[derive(Clone, Default)]
 pub(super) struct Reporter(Arc<Mutex<Option<QueryClient>>>);
@@ -27,11 +24,11 @@ pub(super) fn handle() -> io::Result<Reporter> {
     super::allocator::small_thread("other-signals").spawn(move || {
         for signal in signals.forever() {
             match signal {
-                SIGHUP => info!(target: LOG_TARGET, "SIGHUP: ignored; changes to zoo.cfg need a restart"),
+                SIGHUP => info!("SIGHUP: ignored; changes to zoo.cfg need a restart"),
                 SIGQUIT => own.log_state(),
                 // The write that exceeded the limit on file sizes fails, and is reported as a disk error.
                 SIGXFSZ => {}
-                _ => info!(target: LOG_TARGET, "{}: ignored", signal_name(signal).unwrap_or("signal")),
+                _ => info!("{}: ignored", signal_name(signal).unwrap_or("signal")),
             }
         }
     })?;
@@ -45,14 +42,14 @@ impl Reporter {
 
     fn log_state(&self) {
         // The threads come first, because they show where an event loop hangs.
-        threads().for_each(|thread| info!(target: LOG_TARGET, "SIGQUIT: thread {thread}"));
+        threads().for_each(|thread| info!("SIGQUIT: thread {thread}"));
         let query_client = self.0.lock().unwrap_or_else(PoisonError::into_inner).as_ref().map(QueryClient::fork);
         let state = match query_client.map(|mut query_client| query_client.ask(describe)) {
             None => "the server is starting".to_owned(),
             Some(Err(_)) => "the server's event loop is not responding".to_owned(),
             Some(Ok(state)) => state,
         };
-        info!(target: LOG_TARGET, "SIGQUIT: {state}");
+        info!("SIGQUIT: {state}");
     }
 }
 

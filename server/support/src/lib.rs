@@ -3,7 +3,6 @@
 //! This package is the lowest layer of the binary. It must not know about configuration, connections or any single
 //! command.
 
-pub mod args;
 pub mod duration;
 pub mod encoding;
 pub mod exit;

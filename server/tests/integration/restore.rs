@@ -124,7 +124,7 @@ fn a_second_copy_inside_the_first_is_refused() {
     for (code, _, err) in [
         restore(first.dir(), &read),
         quorate(&["snapshot", first.dir()]),
-        quorate(&["snapshot", "restore", first.dir(), &target]),
+        restore(first.dir(), &["--data-dir", &target]),
     ] {
         assert!(code == 2 && err.contains(&format!("name {nested} instead")), "{err}");
     }

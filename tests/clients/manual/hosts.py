@@ -90,7 +90,7 @@ class Host(Server):
 
     def _quorate(self, arguments: list[str]) -> int:
         if arguments[0] == "may-stop":
-            arguments = [*arguments, f"127.0.0.1:{self.admin_port}"]
+            arguments = [*arguments, "--admin", f"127.0.0.1:{self.admin_port}"]
         elif arguments[:2] == ["members", "force"]:
             arguments = arguments if "--dry-run" in arguments else [*arguments, "--yes"]
         elif arguments[0] == "members":

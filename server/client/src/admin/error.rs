@@ -116,8 +116,7 @@ impl Response {
     /// Describes a response that is not the JSON of an admin server.
     pub(super) fn foreign(&self, body: &[u8]) -> AdminError {
         let text = String::from_utf8_lossy(body);
-        // Older servers use the second wording, and may still be running during a rolling upgrade.
-        if text.contains("requires TLS") || text.contains("speaks TLS") {
+        if text.contains("requires TLS") {
             return self.client.error(Cause::NeedsTls, "this port requires TLS: pass --tls --ca FILE");
         }
         let hint = match (self.status(), self.header(LOCATION.as_str())) {

@@ -118,11 +118,11 @@ pub struct ServerStatus {
     pub free_percent: Option<u8>,
     /// The sizes of the files and of their disk.
     pub disk: DiskUsage,
-    /// The memory usage. Older servers do not report it.
+    /// The memory usage.
     pub memory: MemoryUsage,
-    /// The server's `tickTime` in ms. Older servers do not report it.
+    /// The server's `tickTime` in ms.
     pub tick_ms: Option<Millis>,
-    /// The timeout of a leader with fast detection. Older servers do not report it.
+    /// The timeout of a leader with fast detection.
     pub leader_timeout: Option<LeaderTimeout>,
     /// The progress of a server that is still loading its data.
     pub reading: Option<LoadProgress>,
@@ -138,7 +138,7 @@ pub struct ServerStatus {
     pub contacts: Option<Vec<Contact>>,
     /// The state of the data directory: `empty`, `doubtful`, `damaged` or `in conflict`. `None` if it is intact.
     pub data_fault: Option<String>,
-    /// When the data files were last verified, and what has been repaired. Older servers do not report it.
+    /// When the data files were last verified, and what has been repaired.
     pub files: Option<FileStatus>,
     /// The state of the server's self-managed membership, or `None` without `--join`.
     pub join: Option<JoinStatus>,

@@ -28,14 +28,8 @@ impl Credentials {
     /// Returns the `USER:PASSWORD` that an option or else the environment gives.
     #[must_use]
     pub fn digest(&self) -> Option<String> {
-        login_or_environment(self.given().as_deref())
+        self.given().or_else(|| std::env::var(LOGIN_VARIABLE).ok().filter(|login| !login.is_empty()))
     }
-}
-
-/// Returns the given credentials, or else those in [`LOGIN_VARIABLE`].
-#[must_use]
-pub fn login_or_environment(given: Option<&str>) -> Option<String> {
-    given.map(str::to_owned).or_else(|| std::env::var(LOGIN_VARIABLE).ok().filter(|login| !login.is_empty()))
 }
 
 fn read(file: std::path::PathBuf) -> Result<String, String> {

@@ -4,6 +4,9 @@ use clap::Args;
 
 use super::Tls;
 
+/// The client port of a command that finds no other.
+pub const DEFAULT_SERVER: &str = "localhost:2181";
+
 /// The servers of a remote command, and how to reach them (docs/cli.md#finding-the-ensemble).
 #[derive(Clone, Debug, Default, Args)]
 pub struct Target {
@@ -30,6 +33,6 @@ impl Target {
     /// Returns `--server` as a connect string, or else this machine's default client port.
     #[must_use]
     pub fn connect_string(&self) -> String {
-        if self.server.is_empty() { "localhost:2181".to_owned() } else { self.server.join(",") }
+        if self.server.is_empty() { DEFAULT_SERVER.to_owned() } else { self.server.join(",") }
     }
 }

@@ -8,19 +8,19 @@ use clap::Args;
 #[derive(Clone, Debug, Default, Args)]
 pub struct Tls {
     /// Connect with TLS (implied by --ca, --cert and --crl)
-    #[arg(long, global = true)]
+    #[arg(long)]
     pub tls: bool,
     /// CA certificate to verify the server, or the server's own certificate
-    #[arg(long, value_name = "FILE", global = true)]
+    #[arg(long, value_name = "FILE")]
     pub ca: Option<PathBuf>,
     /// Client certificate, with its private key unless --key is given
-    #[arg(long, value_name = "FILE", global = true)]
+    #[arg(long, value_name = "FILE")]
     pub cert: Option<PathBuf>,
     /// Private key of the client certificate, if it is in a separate file
-    #[arg(long, value_name = "FILE", requires = "cert", global = true)]
+    #[arg(long, value_name = "FILE", requires = "cert")]
     pub key: Option<PathBuf>,
     /// Revocation lists (a PEM or DER file, or a directory) to check the server's certificate against
-    #[arg(long, value_name = "FILE", global = true)]
+    #[arg(long, value_name = "FILE")]
     pub crl: Option<PathBuf>,
 }
 

@@ -25,8 +25,8 @@ pub struct History {
     #[arg(value_name = "ZNODE", value_parser = znode)]
     pub path: String,
     /// The directory that holds the transaction logs
-    #[arg(long = "data-dir", alias = "data", value_name = "DIR")]
-    pub data: PathBuf,
+    #[arg(long, value_name = "DIR")]
+    pub data_dir: PathBuf,
     /// Print one JSON object per line
     #[arg(long)]
     pub json: bool,

@@ -3,8 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use quorate_core::ids::{Epoch, Zxid};
-use quorate_support::position::zxid;
+use quorate_core::ids::Epoch;
 
 use super::log::znode;
 
@@ -30,20 +29,6 @@ with --data when standard output is not a terminal.
 
 Exit codes: 0 no problems; 1 a snapshot or log is damaged, --compare found differences, or the znode does not exist;
 2 usage error or unreadable file.";
-
-const RESTORE_EXAMPLES: &str = "Examples:
-  curl -H 'Authorization: digest super:secret' -o backup http://zk1:8080/commands/snapshot
-  quorate snapshot restore backup /var/lib/zookeeper      on every member, then start the servers
-  quorate snapshot restore copy/data /var/lib/zookeeper --log-dir copy/datalog
-  quorate snapshot restore copy/data /var/lib/zookeeper --to 0x300000041      the tree right after that transaction
-
-The backup is a snapshot file, or a copy of a dataDir, whose logs are replayed. Sessions and ephemeral znodes are
-dropped and the epoch rises by 65536, so running clients see their sessions expire and can open new ones. Restore the
-same backup, with the same options, on every member. DATADIR may hold myid and configuration files, but no data: move
-version-2 and quorate away first, and also the version-2 in a separate dataLogDir.
-
-Exit codes: 0 restored; 1 the backup is damaged or has a gap; 2 DATADIR holds data, the logs are missing, or something
-cannot be read or written. With 1 and 2 nothing was restored.";
 
 const IMPORT_EXAMPLES: &str = "Examples:
   quorate snapshot import /var/lib/clickhouse/coordination /var/lib/zookeeper      the newest snapshot of a stopped Keeper
@@ -88,11 +73,11 @@ pub struct Snapshot {
     #[arg(long, value_name = "FILE|DIR")]
     pub compare: Option<PathBuf>,
     /// The server's dataLogDir, if its transaction logs are not next to its snapshots
-    #[arg(long, alias = "data-log-dir", value_name = "DIR", conflicts_with = "verify")]
+    #[arg(long, value_name = "DIR", conflicts_with = "verify")]
     pub log_dir: Option<PathBuf>,
-    /// Replay the logs only up to and including this transaction. The binary's `--at` also takes a time.
-    #[arg(long, hide = true, value_name = "ZXID", value_parser = zxid, conflicts_with = "verify")]
-    pub to: Option<Zxid>,
+    /// Replay the logs only up to and including this point
+    #[arg(long, value_name = "TIME|ZXID", allow_hyphen_values = true, conflicts_with = "verify")]
+    pub at: Option<String>,
     /// The dataLogDir that belongs to the directory of --compare
     #[arg(long, value_name = "DIR", requires = "compare")]
     pub compare_log_dir: Option<PathBuf>,
@@ -104,9 +89,6 @@ pub struct Snapshot {
 /// The subcommands of `quorate snapshot`.
 #[derive(Debug, Subcommand)]
 pub enum SnapshotCommand {
-    /// Restore a backup into an empty data directory; `quorate restore --data-dir` replaces this command
-    #[command(hide = true, after_help = RESTORE_EXAMPLES)]
-    Restore(Restore),
     /// Convert a snapshot of ClickHouse Keeper into an empty data directory
     #[command(after_help = IMPORT_EXAMPLES)]
     Import(Import),
@@ -134,29 +116,6 @@ pub struct Import {
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(1..))]
     pub max_size: Option<u32>,
     /// The epoch to start at, above any that clients have seen [default: the upper half of Keeper's zxid + 65536]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(1..=EPOCH_MAX))]
-    pub epoch: Option<Epoch>,
-    /// Print the result as a JSON object
-    #[arg(long)]
-    pub json: bool,
-}
-
-/// The options of `quorate snapshot restore`.
-#[derive(Debug, Args)]
-pub struct Restore {
-    /// A snapshot file, or a copy of a dataDir
-    #[arg(value_name = "FILE|DIR")]
-    pub file: PathBuf,
-    /// The dataDir of a server that has no data yet; it is created if it does not exist
-    #[arg(value_name = "DATADIR")]
-    pub data_dir: PathBuf,
-    /// The server's dataLogDir, if its transaction logs are not next to its snapshots
-    #[arg(long, alias = "data-log-dir", value_name = "DIR")]
-    pub log_dir: Option<PathBuf>,
-    /// Replay the logs only up to and including this transaction
-    #[arg(long, alias = "at", value_name = "ZXID", value_parser = zxid)]
-    pub to: Option<Zxid>,
-    /// The epoch to start at, above any that clients have seen [default: the backup's epoch + 65536]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(1..=EPOCH_MAX))]
     pub epoch: Option<Epoch>,
     /// Print the result as a JSON object

@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 
 use clap::Args;
-use quorate_config::args::{Sasl, Tls};
+use quorate_config::args::{Credentials, Sasl, Tls};
 use quorate_support::duration;
 
 /// The examples that `--help` prints.
@@ -23,11 +23,13 @@ Exit codes (of the last command): 0 success; 1 the command failed or its syntax 
 
 /// The options of `quorate cli`.
 #[derive(Clone, Debug, Args)]
+// An exported QUORATE_LOGIN is usually the super user, who would bypass the ACLs in every shell and script.
+#[command(mut_arg("login", |login| login.help("Digest credentials, as with `addauth`; QUORATE_LOGIN does not apply here")))]
 pub struct Shell {
-    /// Servers to connect to: comma-separated host:port pairs, optionally followed by a chroot such as /app.
-    /// QUORATE_CONNECT, or a `quorate dev` running in this directory, can replace the default
-    #[arg(long, value_name = "HOST:PORT", default_value = "localhost:2181")]
-    pub server: String,
+    /// Servers to connect to: comma-separated host:port pairs, optionally followed by a chroot such as /app [default:
+    /// QUORATE_CONNECT, then localhost:2181, then a `quorate dev` running in this directory]
+    #[arg(long, value_name = "HOST:PORT")]
+    pub server: Option<String>,
     /// Session timeout, such as 10s; a bare number is in milliseconds
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = timeout_ms)]
     pub timeout: u64,
@@ -35,7 +37,7 @@ pub struct Shell {
     #[arg(short, long)]
     pub read_only: bool,
     /// Wait up to --timeout for a connection before running any command
-    #[arg(long, alias = "wait-for-connection")]
+    #[arg(long)]
     pub waitforconnection: bool,
     /// A Java client properties file; its TLS and SASL settings (zookeeper.client.secure, zookeeper.ssl.*,
     /// zookeeper.sasl.*) apply
@@ -44,9 +46,10 @@ pub struct Shell {
     #[allow(missing_docs)]
     #[command(flatten)]
     pub tls: Tls,
-    #[allow(missing_docs)]
     #[command(flatten)]
-    pub sasl: Sasl,
+    pub(crate) sasl: Sasl,
+    #[command(flatten)]
+    pub(crate) credentials: Credentials,
     /// Print results as JSON, one object or list per line
     #[arg(long)]
     pub json: bool,

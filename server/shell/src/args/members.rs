@@ -4,10 +4,9 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use quorate_config::args::{Credentials, Sasl, Target, Tls};
+use quorate_config::args::{Credentials, Sasl, Target};
 use quorate_core::config::MAX_SIZE;
-use quorate_support::args::hidden;
-use quorate_support::{args_from, duration};
+use quorate_support::duration;
 
 /// The examples that `--help` prints.
 pub const MEMBERS_EXAMPLES: &str = "Examples:
@@ -30,53 +29,44 @@ Exit codes: 0 success (with --dry-run: the change is possible); 1 the change was
 not complete; 2 usage error.";
 
 /// The options of `quorate members`.
-#[derive(Debug)]
-pub struct Members {
-    /// The connect string.
-    pub server: String,
-    /// The digest credentials on the command line.
-    pub login: Option<String>,
-    /// The admin servers.
-    pub admin: Vec<String>,
-    /// The TLS options.
-    pub tls: Tls,
-    /// The SASL credentials.
-    pub sasl: Sasl,
-    /// Whether to only show the change.
-    pub dry_run: bool,
-    /// Whether to print JSON.
-    pub json: bool,
-    /// The subcommand to run. The default is `list`.
-    pub deed: Option<MembersCommand>,
-}
-
-#[derive(Args)]
+#[derive(Debug, Args)]
 #[command(mut_args = |arg| arg.global(true))]
-struct Options {
+pub struct Members {
     /// Show what the change would do, without making it
     #[arg(long)]
-    dry_run: bool,
+    pub(crate) dry_run: bool,
     /// Print the result as one JSON object
     #[arg(long)]
-    json: bool,
+    pub(crate) json: bool,
+    #[allow(missing_docs)]
     #[command(flatten, next_help_heading = "Connection")]
-    target: Target,
+    pub target: Target,
     #[command(flatten)]
-    credentials: Credentials,
+    pub(crate) credentials: Credentials,
     #[command(flatten)]
-    sasl: Sasl,
+    pub(crate) sasl: Sasl,
     #[command(subcommand)]
-    deed: Option<MembersCommand>,
+    pub(crate) command: Option<MembersCommand>,
 }
 
-args_from!(Members, Options, |Options { dry_run, json, target, credentials, sasl, deed }| {
-    let (server, login) = (target.connect_string(), credentials.given());
-    Ok(Members { server, login, admin: target.admin, tls: target.tls, sasl, dry_run, json, deed })
-});
+impl Members {
+    /// Returns whether the command works on the files of a stopped server.
+    #[must_use]
+    pub const fn is_offline(&self) -> bool {
+        matches!(self.command, Some(MembersCommand::Force { .. } | MembersCommand::Resolve { file: Some(_), .. }))
+    }
+
+    /// Returns whether any option says how to reach running servers.
+    pub(crate) fn has_connection(&self) -> bool {
+        let Sasl { jaas, sasl_users, kerberos } = &self.sasl;
+        let has_login = self.credentials.given().is_some() || jaas.is_some() || sasl_users.is_some() || *kerberos;
+        has_login || !self.target.is_empty() || self.target.tls.is_wanted()
+    }
+}
 
 /// The subcommands of `quorate members`.
 #[derive(Clone, Debug, Subcommand)]
-pub enum MembersCommand {
+pub(crate) enum MembersCommand {
     /// List the members, their roles and how many failures the ensemble tolerates
     List,
     /// Add members, or change the role or addresses of existing members
@@ -101,7 +91,7 @@ pub enum MembersCommand {
         line: String,
     },
     /// Turn the last surviving server into a one-member ensemble. Run this on its machine while it is stopped
-    #[command(args = [hidden::<Target>(), hidden::<Credentials>(), hidden::<Sasl>()].concat())]
+    #[command(after_help = "The options under Connection do not apply to a stopped server, and are refused.")]
     Force {
         /// The configuration file of the surviving server
         #[arg(value_name = "ZOO.CFG")]

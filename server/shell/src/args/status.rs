@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use quorate_config::args::{self, Credentials, Tls};
-use quorate_support::{args_from, duration};
+use quorate_config::args::{self, Credentials};
+use quorate_support::duration;
 
 /// The examples that `quorate status --help` prints.
 pub const STATUS_EXAMPLES: &str = "Examples:
@@ -27,38 +27,36 @@ pub const TOP_EXAMPLES: &str = "Examples:
   quorate top --json --count 60 > busy.jsonl      record 60 samples, one per line
 
 The live view needs a terminal; otherwise the command prints one sample. If the servers enforce authentication, pass
-credentials. ZooKeeper and older Quorate members do not report their load, and are listed as missing.
+credentials. ZooKeeper members do not report their load, and are listed as missing.
 
 Exit codes: 0 success; 1 some members are missing from the last sample; 2 usage error, or no member reports its load.";
 
 /// The options that select an ensemble.
-#[derive(Debug)]
+#[derive(Debug, Args)]
+#[group(id = "ensemble")]
 pub struct Target {
-    /// The admin servers of any members.
-    pub admin: Vec<String>,
-    /// The client ports of any members.
-    pub server: Vec<String>,
-    /// The configuration of the local member.
-    pub config: Option<PathBuf>,
-    /// The TLS options.
-    pub tls: Tls,
-}
-
-#[derive(Args)]
-struct TargetOptions {
-    /// The released spelling of --admin
-    #[arg(hide = true, value_name = "HOST:PORT", value_delimiter = ',')]
+    /// Admin servers, as with --admin
+    #[arg(value_name = "HOST:PORT", value_delimiter = ',')]
     addresses: Vec<String>,
     /// Take the members, their ports and the TLS settings from the zoo.cfg of the local member
     #[arg(long, value_name = "FILE", conflicts_with_all = ["addresses", "admin", "server"])]
-    config: Option<PathBuf>,
+    pub config: Option<PathBuf>,
+    #[allow(missing_docs)]
     #[command(flatten)]
-    named: args::Target,
+    pub named: args::Target,
 }
 
-args_from!(Target, TargetOptions, |TargetOptions { addresses, config, named }| {
-    Ok(Target { admin: [addresses, named.admin].concat(), server: named.server, config, tls: named.tls })
-});
+impl Target {
+    /// Returns whether the options select no ensemble.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.addresses.is_empty() && self.named.is_empty() && self.config.is_none()
+    }
+
+    pub(crate) fn admins(&self) -> impl Iterator<Item = &String> {
+        self.addresses.iter().chain(&self.named.admin)
+    }
+}
 
 /// The options of `quorate status`.
 #[derive(Debug, Args)]
@@ -72,49 +70,32 @@ pub struct Status {
 }
 
 /// The options of `quorate top`.
-#[derive(Debug)]
-#[allow(missing_docs, reason = "the help of the options describes the fields")]
+#[derive(Debug, Args)]
 pub struct Top {
+    #[allow(missing_docs)]
+    #[command(flatten)]
     pub target: Target,
-    pub login: Option<String>,
-    pub sort: Rank,
-    pub limit: Option<u16>,
-    /// In seconds.
-    pub interval: u64,
-    pub once: bool,
-    pub count: Option<u64>,
-    pub json: bool,
-}
-
-#[derive(Args)]
-struct TopOptions {
     #[command(flatten)]
-    target: Target,
-    #[command(flatten)]
-    credentials: Credentials,
+    pub(crate) credentials: Credentials,
     /// What to rank by
     #[arg(long, value_enum, default_value_t = Rank::Requests)]
-    sort: Rank,
+    pub(crate) sort: Rank,
     /// The number of rows in each table [default: 10, or what fits the terminal]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=100))]
-    limit: Option<u16>,
+    pub(crate) limit: Option<u16>,
     /// The time between two samples
     #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = interval)]
-    interval: u64,
+    pub(crate) interval: u64,
     /// Print one sample and exit
     #[arg(long, conflicts_with = "count")]
-    once: bool,
+    pub(crate) once: bool,
     /// Print this many samples and exit
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
-    count: Option<u64>,
+    pub(crate) count: Option<u64>,
     /// Print each sample as one line of JSON; one sample unless --count is given
     #[arg(long)]
-    json: bool,
+    pub(crate) json: bool,
 }
-
-args_from!(Top, TopOptions, |TopOptions { target, credentials, sort, limit, interval, once, count, json }| {
-    Ok(Top { target, login: credentials.given(), sort, limit, interval, once, count, json })
-});
 
 fn interval(text: &str) -> Result<u64, String> {
     duration::seconds(text, "1s"..="1h")

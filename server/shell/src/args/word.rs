@@ -20,10 +20,10 @@ pub struct Word {
     /// The four-letter word, such as srvr or mntr
     #[arg(value_name = "WORD", value_parser = four_letters)]
     pub word: String,
-    /// The client port to send it to.
-    /// QUORATE_CONNECT, or a `quorate dev` running in this directory, can replace the default
-    #[arg(long, value_name = "HOST:PORT", default_value = "localhost:2181")]
-    pub server: String,
+    /// The client port to send it to [default: QUORATE_CONNECT, then localhost:2181, then a `quorate dev` running in
+    /// this directory]
+    #[arg(long, value_name = "HOST:PORT")]
+    pub server: Option<String>,
     /// A properties file with zookeeper.client.secure and ssl.* settings
     #[arg(long, value_name = "FILE")]
     pub client_configuration: Option<PathBuf>,

@@ -5,7 +5,6 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use quorate_client::admin::{AdminClient, DEFAULT_PORT, Method};
-use quorate_client::health::report::ServerStatus;
 use quorate_client::probe::{Transport, in_parallel};
 use quorate_config::admin_address::host_of;
 use quorate_config::client_tls::security;
@@ -36,10 +35,11 @@ pub(super) struct AdminServers {
 
 impl AdminServers {
     pub(super) fn new(options: &Members) -> Result<Self, String> {
-        let hosts = options.server.split('/').next().unwrap_or_default().split(',');
+        let (target, connect) = (&options.target, options.target.connect_string());
+        let hosts = connect.split('/').next().unwrap_or_default().split(',');
         let defaults = || hosts.map(|server| format!("{}:{DEFAULT_PORT}", host_of(server.trim()))).collect();
-        let seeds = if options.admin.is_empty() { defaults() } else { options.admin.clone() };
-        Ok(Self { seeds, transport: Transport::of(security(&options.tls, None)?.as_deref()) })
+        let seeds = if target.admin.is_empty() { defaults() } else { target.admin.clone() };
+        Ok(Self { seeds, transport: Transport::of(security(&target.tls, None)?.as_deref()) })
     }
 
     fn client(&self, target: &str) -> Result<AdminClient, String> {
@@ -48,10 +48,6 @@ impl AdminServers {
 
     pub(super) fn history(&self, target: &str) -> Result<HistoryReport, String> {
         self.client(target)?.get("history").map_err(|e| e.to_string())
-    }
-
-    pub(super) fn status(&self, target: &str) -> Option<ServerStatus> {
-        self.client(target).ok()?.get("condition").ok()
     }
 
     /// Queries the given addresses, and those that their responses name.

@@ -192,9 +192,5 @@ pub(super) fn print_causes(options: &Members) {
 pub(super) fn member_reports(options: &Members, ensemble: &Ensemble) -> Vec<HistoryReport> {
     let Ok(servers) = AdminServers::new(options) else { return Vec::new() };
     let is_ours = |text: &str| Ensemble::read(text).is_some_and(|theirs| theirs.members == ensemble.members);
-    let members = servers.survey().reports.into_values().filter(|(_, report)| is_ours(&report.members));
-    // Version 0.2.0 reports its membership only with its status.
-    let complete =
-        |(target, report): (String, _)| Some(HistoryReport { join: servers.status(&target)?.join, ..report });
-    members.filter_map(complete).collect()
+    servers.survey().reports.into_values().map(|(_, report)| report).filter(|report| is_ours(&report.members)).collect()
 }

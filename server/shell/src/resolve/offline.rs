@@ -50,9 +50,6 @@ fn check_choice(config: &ServerConfig, file: &Path, keep: Sid) -> Outcome {
 }
 
 pub(super) fn run(file: &Path, keep: Option<Sid>, yes: bool, options: &Members) -> Outcome {
-    if options.login.is_some() || !options.admin.is_empty() {
-        return Err(usage("--login and --admin do not apply to a stopped server").hint("omit them, or omit the file"));
-    }
     let config = load(file, &Environment::of_process()).map_err(|e| usage(e.to_string()))?;
     let server = config.peer.sid;
     let (last_zxid, damage) = match quorate_inspect::last_recoverable_zxid(&config.data_dir, &config.data_log_dir) {

@@ -21,7 +21,7 @@ use quorate_recording::Recorded;
 use tracing::warn;
 
 use super::partition::Partition;
-use super::{Inspection, LOG_TARGET, Service, Shared, loopback};
+use super::{Inspection, Service, Shared, loopback};
 
 /// What the two wrappers of one run of a server share. The client port closes when the last copy is dropped.
 #[derive(Clone)]
@@ -116,7 +116,7 @@ impl TappedMachine {
         let port = ListenAddress::of(address).port;
         match self.tap.port.borrow_mut().move_to(port) {
             Ok(()) => self.tap.shared.update(self.tap.index, |slot| slot.client_port = port),
-            Err(e) => warn!(target: LOG_TARGET, "cannot move the client port to {address}: {e}; keeping the old port"),
+            Err(e) => warn!("cannot move the client port to {address}: {e}; keeping the old port"),
         }
     }
 }

@@ -82,7 +82,7 @@ fn client_faults_affect_only_the_chosen_session() {
 #[test]
 fn roles_are_resolved_when_a_fault_is_injected() {
     let dir = TempDir::new("dev-roles");
-    let dev = Running::start(&dir, free_ports(DEV_PORTS), &["--config", "tickTime=300", "--config", "initLimit=50"]);
+    let dev = Running::start(&dir, free_ports(DEV_PORTS), &["--set", "tickTime=300", "--set", "initLimit=50"]);
     let leader = || dev.status()["leader"].as_u64();
     let state = |id: u64| dev.status()["servers"][id as usize - 1]["state"].clone();
     for (command, fields, meanwhile, undo, undo_fields) in [

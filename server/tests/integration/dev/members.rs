@@ -72,11 +72,11 @@ fn extra_configuration_lines_apply_unless_they_are_invalid() {
         ("dataLogDir=logs", "{id}"),
         ("tickTime", "one line of zoo.cfg"),
     ] {
-        let output = run_quorate(&["dev", "--dir", path, "--client-port", &first.to_string(), "--config", line]);
+        let output = run_quorate(&["dev", "--dir", path, "--client-port", &first.to_string(), "--set", line]);
         assert!(output.status.code() == Some(2) && output_text(&output).contains(cause), "{output:?}");
     }
     let logs = format!("dataLogDir={path}/logs-{{id}}");
-    let dev = Running::start(&dir, first, &["--config", "maxClientCnxns=77", "--config", &logs]);
+    let dev = Running::start(&dir, first, &["--set", "maxClientCnxns=77", "--set", &logs]);
     assert_eq!(dev.ports["servers"][1]["client_port"], first + 1);
     let conf = four_letter_word(localhost(first + 1), "conf").unwrap();
     for expected in ["maxClientCnxns=77", "logs-2", &format!("clientPort={}", first + 1)] {

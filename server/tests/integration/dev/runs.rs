@@ -52,8 +52,6 @@ fn a_command_gets_an_ensemble_and_decides_the_exit_code() {
     }
     assert_eq!(run(&dir, &["--servers", "1", "--", "./missing"]).status.code(), Some(127));
     assert_eq!(run(&dir, &["--servers", "1", "--", "sh", "-c", "kill -9 $$"]).status.code(), Some(137));
-    // This is still a command for a running cluster.
-    assert!(output_text(&run(&dir, &["--", "stop", "2"])).contains("cannot reach a running `quorate dev`"));
 }
 
 #[test]

@@ -9,7 +9,7 @@ use quorate_inspect::{deleted, tail, versions};
 use crate::files::fixtures::{ALICE, BOB, DataDir, Log, create, json_lines, quorate, snapshot};
 
 fn changes(scratch: &DataDir, path: &str) -> Vec<String> {
-    let (code, out, _) = quorate(&["history", path, "--data", scratch.dir(), "--json"]);
+    let (code, out, _) = quorate(&["history", path, "--data-dir", scratch.dir(), "--json"]);
     assert_eq!(code, 0);
     let text = |value: &serde_json::Value| value.to_string().replace('"', "");
     let line = |line: &serde_json::Value| {
@@ -53,13 +53,13 @@ fn history_lists_each_change_with_its_session() {
         "0xb deleted bob",
     ];
     assert_eq!(changes(&scratch, "/a"), expected);
-    let (_, out, _) = quorate(&["history", "/a/", "--data", scratch.dir()]);
+    let (_, out, _) = quorate(&["history", "/a/", "--data-dir", scratch.dir()]);
     assert!(
         out.contains("zxid 0x5 session 0x300001a31ca0000 cxid 0x7 setData /a \"2\" version=2 (in a multi)"),
         "{out}"
     );
     assert!(out.contains("deleted with its session"), "{out}");
-    let (code, out, err) = quorate(&["history", "/none", "--data", scratch.dir()]);
+    let (code, out, err) = quorate(&["history", "/none", "--data-dir", scratch.dir()]);
     assert!(code == 0 && out.is_empty() && err.contains("/none: no changes found in 2 logs starting at 0x1"), "{err}");
 }
 
@@ -68,11 +68,11 @@ fn history_starts_from_the_snapshot_before_the_logs() {
     let scratch = DataDir::new("before");
     scratch.write("snapshot.8", &snapshot(8, &[("/a", b"1", 3)]));
     scratch.write("log.9", &Log::from(9).set(BOB, "/a", b"2", 4).bytes);
-    let (_, out, _) = quorate(&["history", "/a", "--data", scratch.dir()]);
+    let (_, out, _) = quorate(&["history", "/a", "--data-dir", scratch.dir()]);
     let lines: Vec<_> = out.lines().collect();
     assert!(lines[0].starts_with("the logs begin at 0x9; in snapshot 0x8 the znode existed"), "{out}");
     assert!(lines[0].contains("version 3") && lines.len() == 2, "{out}");
-    let (_, out, _) = quorate(&["history", "/b", "--data", scratch.dir(), "--json"]);
+    let (_, out, _) = quorate(&["history", "/b", "--data-dir", scratch.dir(), "--json"]);
     assert_eq!(json_lines(&out)[0]["exists"], false);
 }
 

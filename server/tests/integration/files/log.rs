@@ -340,7 +340,7 @@ fn errors_name_the_file_and_what_to_do() {
         (&["log", &snap], "see `quorate snapshot"),
         (&["log", &snap, "--from", "x"], "a zxid such as"),
         (&["log"], "Usage"),
-        (&["history", "a", "--data", "x"], "begins with /"),
+        (&["history", "a", "--data-dir", "x"], "begins with /"),
     ] {
         let (code, _, err) = quorate(arguments);
         assert!(code == 2 && err.contains(text), "{arguments:?}: {err}");

@@ -1,4 +1,4 @@
-//! Commands that rebuild a tree from a directory: `quorate snapshot DIR` and `quorate snapshot restore`.
+//! Commands that rebuild a tree from a directory: `quorate snapshot DIR` and `quorate restore --data-dir`.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -18,9 +18,15 @@ fn summary(arguments: &[&str]) -> Value {
 fn restore(scratch: &DataDir, arguments: &[&str]) -> Result<Value, (i32, String)> {
     let target = format!("{}/target", scratch.dir());
     let _ = fs::remove_dir_all(&target);
-    let (code, out, err) = quorate(&[&["snapshot", "restore", "--json"], arguments, &[&target]].concat());
+    let (code, out, err) = quorate(&[&["restore", "--json", "--data-dir", &target, "--from"], arguments].concat());
     assert_eq!(Path::new(&target).exists(), code == 0, "{err}");
     if code == 0 { Ok(json_lines(&out).remove(0)) } else { Err((code, err)) }
+}
+
+/// Returns the snapshot that a restore has written.
+fn snapshot_in(data_dir: &str) -> String {
+    let files = fs::read_dir(format!("{data_dir}/version-2")).unwrap().map(|file| file.unwrap().path());
+    files.map(|file| file.display().to_string()).find(|file| file.contains("/snapshot.")).unwrap()
 }
 
 fn copy_of_vectors(name: &str, case: &str) -> (DataDir, Value) {
@@ -50,7 +56,7 @@ fn directories_of_zookeeper_yield_the_tree_that_it_recovers() {
         assert_eq!(report["zxid"], expected["lastProcessedZxid"], "{name}");
         let owned = expected["ephemerals"].as_object().unwrap().values();
         let ephemerals: usize = owned.map(|paths| paths.as_array().unwrap().len()).sum();
-        let restored = summary(&[report["file"].as_str().unwrap()]);
+        let restored = summary(&[&snapshot_in(report["data_dirs"][0].as_str().unwrap())]);
         assert_eq!(restored["znodes"], expected["nodes"].as_array().unwrap().len() - ephemerals, "{name}");
         assert_eq!((&restored["sessions"], &restored["ephemerals"]), (&0.into(), &0.into()), "{name}");
         assert_eq!(restored["sealed_digest"], report["digest"], "{name}");
@@ -72,7 +78,7 @@ fn separate_log_directory_is_required_and_replayed() {
     assert!(out == "old" && err.contains("no transaction logs found"), "{err}");
     assert_eq!(read(&["--path", "/a", "--data", "--log-dir", logs.dir()]).1, "new");
     assert!(read(&["--tree", "--log-dir", logs.dir()]).1.contains("/b"));
-    assert!(!read(&["--tree", "--log-dir", logs.dir(), "--to", "3"]).1.contains("/b"));
+    assert!(!read(&["--tree", "--log-dir", logs.dir(), "--at", "3"]).1.contains("/b"));
     assert!(read(&["--log-dir", logs.dir(), "--compare", &file]).1.contains("removed  /b"));
     assert!(read(&["--compare", data.dir(), "--compare-log-dir", logs.dir()]).1.contains("added    /b"));
 }
@@ -83,8 +89,8 @@ fn gaps_and_corruption_are_refused_with_a_recovery_hint() {
     scratch.write("snapshot.1", &snapshot(1, &[("/a", b"", 0)]));
     let refused = |good: &str| {
         let (code, err) = restore(&scratch, &[scratch.dir()]).unwrap_err();
-        assert!(code == 1 && err.contains(&format!("--to {good} ")), "{err}");
-        assert_eq!(restore(&scratch, &[scratch.dir(), "--to", good]).unwrap()["zxid"], good);
+        assert!(code == 1 && err.contains(&format!("--at {good}\n")), "{err}");
+        assert_eq!(restore(&scratch, &[scratch.dir(), "--at", good]).unwrap()["zxid"], good);
         let (code, out, _) = quorate(&["snapshot", scratch.dir(), "--path", "/a"]);
         assert_eq!((code, out.as_str()), (1, ""));
     };
@@ -100,12 +106,12 @@ fn gaps_and_corruption_are_refused_with_a_recovery_hint() {
     assert_eq!(restore(&scratch, &[scratch.dir()]).unwrap()["zxid"], "0x5");
 
     scratch.write("log.2", &log.bytes);
-    assert!(restore(&scratch, &[scratch.dir(), "--to", "0x9"]).unwrap_err().1.contains("no transaction 0x9"));
+    assert!(restore(&scratch, &[scratch.dir(), "--at", "0x9"]).unwrap_err().1.contains("no transaction 0x9"));
     scratch.write("snapshot.8", b"ZKSN");
     refused("0x6");
     scratch.write("log.9", &Log::from(9).up_to(9).bytes);
     refused("0x6");
-    let (code, _, err) = quorate(&["history", "/a", "--data", scratch.path("").to_str().unwrap()]);
+    let (code, _, err) = quorate(&["history", "/a", "--data-dir", scratch.path("").to_str().unwrap()]);
     assert!(err.contains("between 0x6 and 0x9"), "{code}: {err}");
     // If no log is missing, the corrupt snapshot is not needed.
     scratch.write("log.7", &Log::from(7).up_to(8).bytes);
@@ -127,7 +133,7 @@ fn a_missing_newest_log_is_found_by_the_watermark() {
     let scratch = DataDir::new("watermark");
     let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/format-1/alone/.");
     assert!(std::process::Command::new("cp").args(["-R", sample, scratch.dir()]).status().unwrap().success());
-    assert_ne!(restore(&scratch, &[scratch.dir()]).unwrap()["replayed_transactions"], 0);
+    restore(&scratch, &[scratch.dir()]).unwrap();
     fs::remove_file(scratch.path("log.6a")).unwrap();
     let (code, err) = restore(&scratch, &[scratch.dir()]).unwrap_err();
     assert!(code == 1 && err.contains("it was durable up to"), "{err}");
@@ -141,12 +147,12 @@ fn the_epoch_jumps_and_every_member_gets_the_same_file() {
     let written = || {
         let report = restore(&scratch, &[scratch.dir()]).unwrap();
         assert_eq!((&report["start_zxid"], &report["dropped_ephemerals"]), (&"0x1000300000002".into(), &1.into()));
-        fs::read(report["file"].as_str().unwrap()).unwrap()
+        fs::read(snapshot_in(report["data_dirs"][0].as_str().unwrap())).unwrap()
     };
     assert_eq!(written(), written());
     assert_eq!(restore(&scratch, &[scratch.dir(), "--epoch", "9"]).unwrap()["start_zxid"], "0x900000002");
     assert!(restore(&scratch, &[scratch.dir(), "--epoch", "3"]).unwrap_err().1.contains("must be above"));
-    let (code, _, err) = quorate(&["snapshot", "restore", scratch.dir(), &format!("{}/new/version-2", scratch.dir())]);
+    let (code, _, err) = quorate(&["restore", "--from", scratch.dir(), "--data-dir", &format!("{}/new/version-2", scratch.dir())]);
     assert!(code == 2 && err.contains("name its parent, the dataDir"), "{err}");
 }
 
@@ -159,9 +165,9 @@ fn restored_data_is_private_and_an_existing_directory_keeps_its_mode() {
     fs::create_dir(&existing).unwrap();
     fs::set_permissions(&existing, fs::Permissions::from_mode(0o750)).unwrap();
     for (target, expected) in [(new, 0o700), (existing, 0o750)] {
-        let (code, out, err) = quorate(&["snapshot", "restore", "--json", &file, &target]);
+        let (code, _, err) = quorate(&["restore", "--from", &file, "--data-dir", &target]);
         assert_eq!(code, 0, "{err}");
-        let written = mode(json_lines(&out)[0]["file"].as_str().unwrap());
+        let written = mode(&snapshot_in(&target));
         assert_eq!((mode(&target), mode(&format!("{target}/version-2")), written), (expected, 0o700, 0o600));
     }
 }

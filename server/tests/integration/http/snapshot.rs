@@ -97,7 +97,7 @@ fn restored_ensemble_has_the_tree_at_the_snapshot_zxid() {
     let servers: Vec<Server> = (1..=3)
         .map(|i| {
             let to = dir.join(format!("data{i}"));
-            let done = run_json(&["snapshot", "restore", backup.to_str().unwrap(), to.to_str().unwrap(), "--json"]);
+            let done = run_json(&["restore", "--from", backup.to_str().unwrap(), "--data-dir", to.to_str().unwrap(), "--json"]);
             assert_eq!((&done[0]["zxid"], &done[0]["znodes"]), (&zxid.into(), &(want.len() + 4).into()), "{done:?}");
             digest = done[0]["digest"].clone();
             Server::start(&dir, i, first + i, &format!("{STEADY_LEADER}{members}"))
@@ -118,7 +118,7 @@ fn restored_ensemble_has_the_tree_at_the_snapshot_zxid() {
     }
 
     // Restoring into a directory that already has data is refused.
-    let refused = run_quorate(&["snapshot", "restore", &dir.file("backup"), &dir.file("data1")]);
+    let refused = run_quorate(&["restore", "--from", &dir.file("backup"), "--data-dir", &dir.file("data1")]);
     assert_error(&refused, 2, "already exists, but a restore needs an empty data directory");
 }
 

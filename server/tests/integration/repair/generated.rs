@@ -13,7 +13,7 @@ use quorate_core::wire::snapshot::FileEncoder;
 use quorate_core::wire::txn::{Txn, TxnHeader, encode_record};
 use quorate_core::wire::txnlog::{self, HEADER_LEN};
 use quorate_inspect::Backup;
-use quorate_inspect::internal::interrupt_repair;
+use quorate_inspect::interrupt_repair;
 use serde_json::Value;
 
 use super::contents;

@@ -24,7 +24,6 @@ fn no_server_starts_until_a_killed_restore_is_run_again() {
         (dir.file("data1"), concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/keeper/snapshot_42.bin.zstd"));
     for arguments in [
         &["restore", "--from", source.dir(), "--data-dir", &data][..],
-        &["snapshot", "restore", source.dir(), &data],
         &["snapshot", "import", keeper, &data],
     ] {
         // The kernel kills the command at its first write to a file. For the first command, that is a progress message.
@@ -38,7 +37,7 @@ fn no_server_starts_until_a_killed_restore_is_run_again() {
         assert!(!server.child.wait().unwrap().success());
         assert!(server.log().contains("has not finished; wait for it, or run it again"), "{}", server.log());
         assert!(quorate(&["check", &dir.file("zoo1.cfg")]).1.contains("the server would not start"));
-        assert_eq!(quorate(&["snapshot", "restore", source.dir(), &data]).0, 0);
+        assert_eq!(restore(source.dir(), &["--data-dir", &data]).0, 0);
         assert!(exists(&Server::ready(&dir, 1, ""), "/a/b"));
         fs::remove_dir_all(&data).unwrap();
     }
@@ -69,13 +68,8 @@ fn ttl_znodes_outlast_a_server_without_extended_types() {
     let original = Server::ready(&dir, 1, "extendedTypesEnabled=true\n");
     Client::connect(original.client).call(&create_with_ttl("/ttl", 1_000_000_000));
     drop(original);
-    let source = dir.file("data1");
-    for (code, _, err) in [
-        restore(&source, &["--data-dir", &dir.file("data2")]),
-        quorate(&["snapshot", "restore", &source, &dir.file("data3")]),
-    ] {
-        assert!(code == 0 && err.contains("1 TTL znode; set extendedTypesEnabled=true"), "{err}");
-    }
+    let (code, _, err) = restore(&dir.file("data1"), &["--data-dir", &dir.file("data2")]);
+    assert!(code == 0 && err.contains("1 TTL znode; set extendedTypesEnabled=true"), "{err}");
     let server = Server::ready(&dir, 2, "");
     assert!(exists(&server, "/ttl"));
     wait_until("the warning", || server.log().contains("extendedTypesEnabled=true"));

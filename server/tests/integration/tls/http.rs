@@ -68,7 +68,7 @@ fn every_admin_route_works_over_tls() {
     assert!(plain.starts_with("HTTP/1.1 400 ") && plain.contains("this port requires TLS"), "{plain}");
     let may_stop = |options: &[&str]| {
         let address = format!("localhost:{}", admin.port());
-        quorate().arg("may-stop").args(options).arg(address).output().unwrap()
+        quorate().arg("may-stop").args(options).args(["--admin", &address]).output().unwrap()
     };
     let output = may_stop(&["--ca", &certificate_path("ca.pem")]);
     assert!(output.status.success(), "{output:?}");

@@ -1,4 +1,4 @@
-//! What Quorate's own packages need, and what is not offered to users.
+//! Walks a large subtree from its leaves up.
 
 use quorate_core::error::ErrorCode;
 
