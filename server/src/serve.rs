@@ -11,11 +11,11 @@ mod resize;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
+use quorate_config::ServerConfig;
 use quorate_config::data_dir::{self, DirLock};
 use quorate_config::launch::Launch;
 use quorate_config::problem::ConfigError;
 use quorate_config::settings::memory;
-use quorate_config::ServerConfig;
 use quorate_core::event::AdminCommand;
 use quorate_daemon::http::BindError;
 use quorate_daemon::notify::ServiceManager;

@@ -1,6 +1,6 @@
 //! What the application under test did, and which faults it met.
 
-use quorate_sim::internal::Encounter;
+use quorate_sim::report::story::Encounter;
 use serde::Serialize;
 
 /// The traffic of the application. The clients that send a scenario's operations beside a command are not part of it.

@@ -13,7 +13,7 @@ use quorate_core::ids::{SessionId, Sid};
 use quorate_core::jute::Reader;
 use quorate_core::wire::client::{ConnectRequest, ConnectResponse, ReplyHeader, RequestHeader, Response, next_frame};
 use quorate_core::wire::records::op;
-use quorate_sim::answer::error_of;
+use quorate_sim::check::answer::error_of;
 use quorate_sim::report::story::StoryEvent;
 use quorate_sim::spec::request::is_write;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

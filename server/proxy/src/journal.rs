@@ -4,7 +4,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use quorate_core::ids::Sid;
-use quorate_sim::internal::encounters;
+use quorate_sim::report::story::encounters;
 use quorate_sim::report::story::{Story, StoryBuilder, StoryEvent};
 
 use crate::application::Application;

@@ -97,8 +97,11 @@ impl<'a> Discovery<'a> {
             return Err(Failure::new(format!("more than {SERVERS_MAX} addresses")).hint("one running member is enough"));
         }
         // A member's own TLS settings apply unless the command line has others.
-        let security =
-            if target.config.is_none() || target.named.tls.is_wanted() { security(&target.named.tls, None)? } else { None };
+        let security = if target.config.is_none() || target.named.tls.is_wanted() {
+            security(&target.named.tls, None)?
+        } else {
+            None
+        };
         let read = |file: &Path| load(file, &Environment::of_process()).map_err(|e| e.to_string());
         let config = target.config.as_deref().map(read).transpose()?;
         Ok(Self { target, security, config })

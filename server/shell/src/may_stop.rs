@@ -91,7 +91,8 @@ fn final_answer(options: &MayStop) -> Result<MayStopResponse, String> {
     let uses_client_tls = options.config.is_none() || target.tls.is_wanted();
     let security = if uses_client_tls { security(&target.tls, None)? } else { None };
     let member = options.config.as_deref().map(|file| LocalMember::load(file, security.clone())).transpose()?;
-    let admin = AdminClient::parse(address.map_or(DEFAULT_ADDRESS, String::as_str), Transport::of(security.as_deref()))?;
+    let admin =
+        AdminClient::parse(address.map_or(DEFAULT_ADDRESS, String::as_str), Transport::of(security.as_deref()))?;
     let ask = || match &member {
         Some(Some(member)) if options.wait > 0 => member.ask_in_turn(),
         Some(Some(member)) => member.ask(),

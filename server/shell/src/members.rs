@@ -49,20 +49,15 @@ pub fn members(options: &Members) -> Exit {
 
 fn run(options: &Members) -> Outcome {
     if options.is_offline() && options.has_connection() {
-        let failure = Failure::new("the connection options, such as --admin and --login, do not apply to a stopped server");
+        let failure =
+            Failure::new("the connection options, such as --admin and --login, do not apply to a stopped server");
         return Err(Failure { code: 2, ..failure.hint("omit them") });
     }
     if let Some(MembersCommand::Force { file, yes }) = &options.command {
         return force(file, *yes, options);
     }
     if let Some(MembersCommand::Resolve { file, keep, yes }) = &options.command {
-        return resolve(
-            file.as_deref(),
-            keep.map(Sid),
-            *yes,
-            options.credentials.digest().as_deref(),
-            options,
-        );
+        return resolve(file.as_deref(), keep.map(Sid), *yes, options.credentials.digest().as_deref(), options);
     }
     let (address, security) = (Address::parse(&options.target.connect_string())?, security(&options.target.tls, None)?);
     let four_letter = FourLetterClient::new(security.clone(), address.port());

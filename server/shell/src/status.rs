@@ -18,7 +18,7 @@ use quorate_core::event::Role;
 use quorate_core::ids::{Millis, Sid};
 use quorate_net::is_any;
 use quorate_support::exit::Exit;
-use quorate_support::output::{print_line};
+use quorate_support::output::print_line;
 use quorate_support::text::{name, size};
 use serde::Serialize;
 use serde_json::json;

@@ -66,9 +66,7 @@ impl<'a> Sampler<'a> {
         let admin = admin.ok_or_else(|| missing(unknown.to_owned()))?;
         let admin = admin.with_login(self.login.as_deref()).with_timeout(TIMEOUT);
         let report: LoadReport = admin.get(&format!("top?sort={}", rank.name())).map_err(|e| match e.cause {
-            Cause::UnknownCommand => {
-                missing(format!("{}: ZooKeeper does not report its load", e.address))
-            }
+            Cause::UnknownCommand => missing(format!("{}: ZooKeeper does not report its load", e.address)),
             _ => Missing { is_denied: e.status == Some(401), ..missing(e.to_string()) },
         })?;
         if server.is_some_and(|id| id != report.server) {

@@ -133,8 +133,12 @@ pub struct Dev {
     pub json: bool,
     /// Minimum level of the log on standard error: error, warn, info, debug, trace; error if the command is repeated
     // The servers warn of every injected fault, which would bury the progress of many runs.
-    #[arg(long, default_value = "warn", default_value_if("each_reply", "true", "error"),
-        default_value_if("seeds", ArgPredicate::IsPresent, "error"))]
+    #[arg(
+        long,
+        default_value = "warn",
+        default_value_if("each_reply", "true", "error"),
+        default_value_if("seeds", ArgPredicate::IsPresent, "error")
+    )]
     pub log_level: tracing::Level,
     /// Format of log lines
     #[arg(long, value_enum, default_value_t)]

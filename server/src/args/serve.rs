@@ -80,7 +80,8 @@ pub struct Serve {
 impl Serve {
     /// Returns the keys `quorate.join*` that the options set.
     pub(crate) fn overrides(&self) -> Vec<Override> {
-        let all = [(join::LIST, "--join", &self.join), (join::SIZE, "--size", &self.size), (join::ID, "--id", &self.id)];
+        let all =
+            [(join::LIST, "--join", &self.join), (join::SIZE, "--size", &self.size), (join::ID, "--id", &self.id)];
         all.into_iter().filter_map(|(key, option, value)| Some((key, option, value.clone()?))).collect()
     }
 }

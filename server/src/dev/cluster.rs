@@ -570,15 +570,11 @@ fn reload(config: &mut ServerConfig) {
     let Some(file) = &config.file else { return };
     match load(file, &Environment::default()) {
         Ok(new) if (&new.data_dir, &new.data_log_dir) == (&config.data_dir, &config.data_log_dir) => {
-            new.warnings
-                .iter()
-                .filter(|w| !config.warnings.contains(w))
-                .for_each(|warning| warn!("{warning}"));
+            new.warnings.iter().filter(|w| !config.warnings.contains(w)).for_each(|warning| warn!("{warning}"));
             *config = new;
         }
         Ok(_) => {
-            warn!("{}: a data directory has changed; starting with the previous configuration",
-                file.display())
+            warn!("{}: a data directory has changed; starting with the previous configuration", file.display())
         }
         Err(e) => warn!("{e}; starting with the previous configuration"),
     }

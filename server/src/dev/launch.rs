@@ -61,8 +61,10 @@ pub(super) fn launch(options: &Dev) -> Result<Launched, Exit> {
     servers.set_site(site);
     api::serve(api_port, &servers).map_err(cannot_start)?;
     if let Err(e) = control::listen(&options.dir, servers) {
-        warn!("cannot create the control socket in {}: {e}; commands from other terminals will not work",
-            options.dir.display());
+        warn!(
+            "cannot create the control socket in {}: {e}; commands from other terminals will not work",
+            options.dir.display()
+        );
     }
     Ok(Launched { cluster, greeting: plan.greeting_with(&options.dir, &more), locks })
 }

@@ -131,7 +131,8 @@ impl Plan {
                 Member { sid, client_port: requested, quorum_port: 0, election_port: 0, admin_port: 0, dir, observer };
             let client_port = wanted.entry(sid).or_insert(new).client_port;
             if client_port != requested {
-                warn!("server {sid} keeps the client port {client_port}: after a reconfiguration the ports are part of \
+                warn!(
+                    "server {sid} keeps the client port {client_port}: after a reconfiguration the ports are part of \
                      the data; use another --dir for other ports"
                 );
             }

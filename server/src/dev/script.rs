@@ -95,6 +95,7 @@ impl Playable {
             let what = "`quorate dev` plays only \"quorate-scenario/2\"; convert the file with `quorate sim convert`";
             return Err(source.problem("schema", what).to_string());
         }
+        quorate_sim_cli::source::print_notes(file, text);
         let mut problems = unsupported_settings(&source);
         problems.extend(apply_topology(&source, options));
         apply_timing(&source, options);

@@ -8,7 +8,6 @@ use std::process::{Child, Command, Stdio};
 
 use tracing::warn;
 
-
 /// A shell that waits for the end of a pipe that only this process holds. Dropping it cancels the clean-up.
 pub(super) struct Watchdog(Option<Child>);
 

@@ -202,7 +202,9 @@ fn another_ensemble_and_a_restored_one_are_refused() {
     assert_fails(command([&theirs], &["backup", &destination]), 1, "another history");
 
     let snapshot = format!("{destination}/snapshot.{}", &end["zxid"].as_str().unwrap()[2..]);
-    json_lines(&quorate().args(["restore", "--from", &snapshot, "--data-dir", &dir.file("data3"), "--json"]).output().unwrap());
+    json_lines(
+        &quorate().args(["restore", "--from", &snapshot, "--data-dir", &dir.file("data3"), "--json"]).output().unwrap(),
+    );
     let restored = standalone(&dir, 3, "");
     assert_fails(command([&restored], &["backup", &destination]), 1, "--new-history");
     assert_eq!(verified_ranges(&destination)[0]["last"]["zxid"], end["zxid"]);

@@ -68,6 +68,6 @@ fn protocol_rules_are_current() {
     }
     page += "\n## Cases\n\nA case is a situation that the simulator only counts. A scenario file names the cases \
         that it exists for in [`expect.reaches`](scenarios.md#expectations).\n\n| case | situation |\n| --- | --- |\n";
-    quorate_sim::internal::cases().for_each(|(name, text)| writeln!(page, "| `{name}` | {text} |").unwrap());
+    quorate_sim::check::cases().for_each(|(name, text)| writeln!(page, "| `{name}` | {text} |").unwrap());
     check("protocol-rules.md", &page);
 }

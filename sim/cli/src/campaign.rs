@@ -7,8 +7,9 @@ mod text;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::knob::Knob;
-use quorate_sim::internal::ByFault;
-use quorate_sim::trigger::{Exception, TriggerKind};
+use quorate_sim::Verdict;
+use quorate_sim::check::trigger::{Exception, TriggerKind};
+use quorate_sim::twins::ByFault;
 use quorate_support::exit::SimExit;
 use quorate_support::text::count;
 use quorate_support::version;
@@ -34,7 +35,7 @@ const MEAN_LEADER_CHANGES: u64 = 1;
 const MEAN_FAULTS: u64 = 3;
 /// At most one in this many runs may be inconclusive. A higher share means that generated faults exceed the fault model
 /// too often.
-const EXCUSED_ONE_IN: u64 = 100;
+const INCONCLUSIVE_ONE_IN: u64 = 100;
 /// At most one in this many runs may need extra servers to recover before it passes. The measured share was 2.1 % of
 /// 3,000 seeds.
 const WIDENED_ONE_IN: u64 = 25;
@@ -215,7 +216,7 @@ pub struct Summary {
     /// The number of runs in which the ensemble did not recover in time.
     pub liveness_failures: u64,
     /// The number of inconclusive runs, whose faults exceeded the fault model and made recovery impossible.
-    pub excused: u64,
+    pub inconclusive: u64,
     /// The number of passing runs that needed extra recovery: they missed a liveness deadline after disk faults, and
     /// met it once more servers were healed.
     #[serde(default)]
@@ -328,7 +329,7 @@ impl Summary {
         let ended = [
             self.violations,
             self.liveness_failures,
-            self.excused,
+            self.inconclusive,
             self.panics,
             self.nondeterministic,
             self.unexpected,
@@ -360,16 +361,19 @@ impl Summary {
     /// Returns the number of runs in which no check failed, but some could not be made.
     pub(crate) fn partly_checked(&self) -> u64 {
         // A report of an earlier build lacks the count.
-        self.service.partly_checked_runs.max(self.outside_fault_model + self.excused).min(self.pass + self.excused)
+        self.service
+            .partly_checked_runs
+            .max(self.outside_fault_model + self.inconclusive)
+            .min(self.pass + self.inconclusive)
     }
 
     /// Returns the number of runs that cannot have ended before all their faults were due.
     fn finished_runs(&self) -> u64 {
-        self.pass + self.excused + self.unexpected + self.liveness_failures
+        self.pass + self.inconclusive + self.unexpected + self.liveness_failures
     }
 
     pub(crate) fn fully_passed(&self) -> u64 {
-        self.pass + self.excused - self.partly_checked()
+        self.pass + self.inconclusive - self.partly_checked()
     }
 
     /// Some generated runs leave the fault model on purpose, so those alone do not make a campaign partly checked.
@@ -402,7 +406,7 @@ impl Summary {
         match ran.verdict {
             "violation" => self.violations += 1,
             "liveness-failure" => self.liveness_failures += 1,
-            "excused" => self.excused += 1,
+            verdict if verdict == Verdict::Excused.name() => self.inconclusive += 1,
             "panic" => self.panics += 1,
             "determinism" => self.nondeterministic += 1,
             UNEXPECTED => self.unexpected += 1,
@@ -469,7 +473,7 @@ impl Summary {
             idle.retain(|step| !step.ids.iter().any(|id| outcome.took.contains(id)));
         }
         let spec = &ran.spec;
-        let swarm = if spec.faults.swarm { quorate_sim::generate::swarm(spec) } else { Vec::new() };
+        let swarm = if spec.faults.swarm { spec.swarm() } else { Vec::new() };
         for generator in swarm.iter().chain(&spec.faults.generate) {
             let name = generator.schedule.map_or(generator.kind.name(), |schedule| schedule.name());
             self.faults.entry(name.into()).or_default().drawn += 1;
@@ -515,10 +519,10 @@ impl Summary {
                 self.faults_effective.mean
             ));
         }
-        if self.excused * EXCUSED_ONE_IN > self.runs {
+        if self.inconclusive * INCONCLUSIVE_ONE_IN > self.runs {
             out.push(format!(
                 "{} of {} runs were inconclusive (maximum 1 %): the generated faults exceed the fault model too often",
-                self.excused, self.runs
+                self.inconclusive, self.runs
             ));
         }
         if self.widened * WIDENED_ONE_IN > self.runs {
@@ -573,7 +577,7 @@ impl Summary {
         self.pass += other.pass;
         self.violations += other.violations;
         self.liveness_failures += other.liveness_failures;
-        self.excused += other.excused;
+        self.inconclusive += other.inconclusive;
         self.widened += other.widened;
         self.outside_fault_model += other.outside_fault_model;
         self.panics += other.panics;

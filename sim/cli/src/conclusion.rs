@@ -1,5 +1,6 @@
 //! What a run means to its user: it passed, it failed, or it was only partly checked.
 
+use quorate_sim::Verdict;
 use serde::Serialize;
 
 use crate::seed_run::{PARTLY_CHECKED, RunResult};
@@ -51,7 +52,9 @@ pub(crate) fn unchecked(ran: &RunResult) -> Option<String> {
             format!("outside the fault model ({reason}): {writes}, and {checked}")
         }
         None if ran.failed() => return None,
-        None if ran.verdict == "excused" => "inconclusive: the faults left the ensemble no way to recover".into(),
+        None if ran.verdict == Verdict::Excused.name() => {
+            "inconclusive: the faults left the ensemble no way to recover".into()
+        }
         None if !checks.safety => "checks.safety is off".into(),
         None if !checks.skip.is_empty() => format!("checks.skip turns off {}", checks.skip.join(", ")),
         None if !ran.story.knows_lost_writes() => "without a leader at the end, lost writes cannot be counted".into(),

@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::fmt;
 
-use quorate_sim::coverage::{Reached, Tuple};
-use quorate_sim::trigger::TriggerKind;
+use quorate_sim::check::coverage::{Reached, Tuple};
+use quorate_sim::check::trigger::TriggerKind;
 
 use crate::seed_run::RunResult;
 

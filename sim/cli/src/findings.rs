@@ -27,13 +27,13 @@ pub fn file_of(out: &Path, seed: u64, mutant: Option<&str>) -> PathBuf {
 /// Writes the scenario of a failing run and returns its path. Returns `None` if the run did not fail or the write
 /// failed.
 #[must_use]
-pub fn save_failure(ran: &RunResult, spec: &RunSpec, out: &Path) -> Option<PathBuf> {
+pub fn save_failure(ran: &RunResult, out: &Path) -> Option<PathBuf> {
     if !ran.failed() {
         return None;
     }
-    let file = file_of(out, ran.seed, spec.mutant.as_deref());
+    let file = file_of(out, ran.seed, ran.spec.mutant.as_deref());
     let name = file.file_stem().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
-    report::save(&ran.scenario(&name, spec), &file).then_some(file)
+    report::save(&ran.scenario(&name), &file).then_some(file)
 }
 
 /// Returns the differences between a run and its scenario's expectations. If a planted bug listed in `expect.mutants`
@@ -89,7 +89,7 @@ pub(crate) fn unchecked_under_seeds(scenario: &Scenario) -> Option<String> {
         ("min_commits", e.min_commits.is_some()),
         ("min_leader_changes", e.min_leader_changes.is_some()),
         ("min_faults", e.min_faults.is_some()),
-        ("reaches", !e.reaches().is_empty()),
+        ("reaches", !e.reaches.is_empty()),
     ];
     let keys: Vec<String> = keys.iter().filter(|(_, is_set)| *is_set).map(|(key, _)| format!("expect.{key}")).collect();
     let why = "they describe the file's own seed, and `quorate sim replay` checks them";
@@ -152,7 +152,7 @@ pub(crate) fn check_expectations(scenario: &Scenario, ran: &mut RunResult) {
 /// expectations that it missed.
 pub(crate) fn save_failure_of(scenario: Option<&Scenario>, ran: &RunResult, out: &Path) -> Option<PathBuf> {
     let Some(scenario) = scenario.filter(|_| ran.verdict == UNEXPECTED) else {
-        return save_failure(ran, &ran.spec, out);
+        return save_failure(ran, out);
     };
     let file = file_of(out, ran.seed, ran.spec.mutant.as_deref());
     report::save(&scenario.with_seed(ran.seed), &file).then_some(file)

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use quorate_sim::freeze::freeze;
-use quorate_sim::scenario::{Expect, Scenario};
+use quorate_sim::scenario::Scenario;
+use quorate_sim::scenario::freeze::freeze;
 use quorate_support::exit::SimExit;
 use quorate_support::output::print;
 use quorate_support::output::{self, usage};
@@ -54,16 +54,17 @@ impl Frozen {
         let read = Scenario::parse(&from.name, &text).map_or_else(|_| frozen.clone(), |read| read.spec);
         let again = seed_run::run(&read, None, false);
         frozen.checks.twice = from.spec.checks.twice;
-        let found = Scenario::found(&from.name, frozen, again.outcome.as_ref()?);
-        let mut scenario = Scenario { note: from.note.clone(), binary: seed_run::binary(), ..found };
+        let mut scenario = Scenario::found(&from.name, frozen, again.outcome.as_ref()?);
+        (scenario.note, scenario.binary) = (from.note.clone(), seed_run::binary());
         if scenario.note.is_empty() {
             scenario.note = again.violation.as_ref().map(|v| v.text.clone()).unwrap_or_default();
         }
-        let Expect { verdict, invariant, before_tick, trace_hash, .. } = scenario.expect;
-        scenario.expect = Expect { verdict, invariant, before_tick, trace_hash, ..from.expect.clone() };
+        let found = std::mem::replace(&mut scenario.expect, from.expect.clone());
+        let expect = &mut scenario.expect;
+        (expect.verdict, expect.invariant) = (found.verdict, found.invariant);
+        (expect.before_tick, expect.trace_hash) = (found.before_tick, found.trace_hash);
         if from.spec.mutant.is_some() {
             scenario.expect.mutants.clear();
-            scenario.expect.set_reaches(from.expect.reaches().to_vec());
         }
         // The frozen list has the operations in the order in which they were sent, and lacks those that never were.
         let positions = &first.outcome.as_ref()?.results.recorded;

@@ -10,8 +10,8 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-use quorate_sim::internal::{Comparison, fault_entries};
 use quorate_sim::scenario::{DETERMINISM, Locator, Scenario};
+use quorate_sim::twins::Comparison;
 use quorate_sim::{Options, RunSpec};
 use quorate_support::exit::SimExit;
 use quorate_support::input::{self, Limit};
@@ -54,7 +54,11 @@ struct Plan<'a> {
 ///
 /// `each` is called with every result as it arrives, and with `None` periodically while there is none. A result comes
 /// with the comparison that `--zookeeper` asks for. `each` returns whether to continue.
-fn run_seeds(plan: &Plan<'_>, stop: &Stop, mut each: impl FnMut(Option<(RunResult, Option<Comparison>)>) -> bool) -> Span {
+fn run_seeds(
+    plan: &Plan<'_>,
+    stop: &Stop,
+    mut each: impl FnMut(Option<(RunResult, Option<Comparison>)>) -> bool,
+) -> Span {
     let Plan { options, list, used, .. } = *plan;
     let next = AtomicU64::new(plan.seeds.from);
     let ended = Stop::default();
@@ -100,7 +104,7 @@ fn run_seeds(plan: &Plan<'_>, stop: &Stop, mut each: impl FnMut(Option<(RunResul
 
 fn run_seed(seed: u64, plan: &Plan<'_>) -> RunResult {
     let (options, scenario) = (plan.options, plan.scenario.map(|scenario| scenario.with_seed(seed)));
-    let generated = || RunSpec { mutant: options.common.mutant.clone(), ..RunSpec::from_seed(seed) };
+    let generated = || seed_run::with_mutant(RunSpec::from_seed(seed), options.common.mutant.as_deref());
     let spec = scenario.as_ref().map_or_else(generated, |scenario| scenario.spec.clone());
     let reach = options.reach.is_some() || options.write_corpus.is_some();
     let mut ran = seed_run::run_with_options(&spec, Options { reach, ..Options::default() });
@@ -194,7 +198,7 @@ type Listed = (Scenario, Vec<(Vec<u32>, String)>);
 fn read_scenario(file: &Path, mutant: Option<&str>) -> Result<Listed, String> {
     let bytes = source::contents(file)?;
     let (scenario, text) = source::read(file, &bytes, mutant)?;
-    let entries = fault_entries(&scenario, &Locator::new(&file.display().to_string(), text));
+    let entries = scenario.fault_entries(&Locator::new(&file.display().to_string(), text));
     Ok((scenario, entries))
 }
 
@@ -302,8 +306,7 @@ pub(crate) fn run(options: &Fuzz) -> SimExit {
         eprintln!("{}", reached.words(span.from));
         written &= write(file, &reached.lines());
     }
-    let exit =
-        conclude(&mut totals, options.coverage, options.common.json, options.report.as_deref());
+    let exit = conclude(&mut totals, options.coverage, options.common.json, options.report.as_deref());
     written &= checkpoint.as_mut().is_none_or(|checkpoint| checkpoint.save(&totals));
     written &= Results::of_campaign(&totals, exit).write(&options.reports);
     if options.operations {

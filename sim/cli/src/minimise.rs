@@ -11,8 +11,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate_core::mutant::Planted;
-use quorate_sim::scenario::{DETERMINISM, Expect, Scenario, VERSION};
-use quorate_sim::shrink::{Size, Trial, remove_steps, shrink};
+use quorate_sim::scenario::{DETERMINISM, Scenario};
+use quorate_sim::search::shrink::{Size, Trial, remove_steps, shrink};
 use quorate_sim::{Outcome, RunSpec};
 use quorate_support::exit::SimExit;
 use quorate_support::output::print;
@@ -72,14 +72,13 @@ pub(super) fn panic_location<'a>(invariant: &str, text: &'a str) -> Option<&'a s
 
 /// Returns whether the scenario parser would reject `spec`, which would make the minimised file unusable.
 fn is_refused(spec: &RunSpec) -> bool {
-    let expect = Expect { verdict: "pass".into(), ..Expect::default() };
-    let (name, note) = ("candidate".into(), String::new());
-    let scenario = Scenario { name, note, version: String::new(), binary: 0, spec: spec.clone(), expect };
+    let mut scenario = Scenario::new("candidate", spec.clone());
+    scenario.version.clear();
     Scenario::parse("candidate", &scenario.to_text()).is_err()
 }
 
 fn passes_without(spec: &RunSpec) -> bool {
-    let spec = RunSpec { mutant: None, ..spec.clone() };
+    let spec = seed_run::with_mutant(spec.clone(), None);
     seed_run::run(&spec, None, false).verdict == "pass"
 }
 
@@ -253,7 +252,7 @@ pub fn minimise(from: &Scenario, name: &str, bounds: &Bounds, stop: &Stop) -> Re
 fn keep_cases(from: &Scenario, small: &mut Scenario) {
     let triggers = seed_run::run(&small.spec, None, false).triggers;
     let is_reached = |case: &&String| triggers.iter().any(|(_, name, _)| name == *case);
-    small.expect.set_reaches(from.expect.reaches().iter().filter(is_reached).cloned());
+    small.expect.reaches = from.expect.reaches.iter().filter(is_reached).cloned().collect();
 }
 
 /// Removes the steps without which the run still misses an expectation.
@@ -271,10 +270,9 @@ fn minimise_missed(
     let reproduce = |spec: &RunSpec| Some(missed.reproduce(spec)?.0);
     let mut search = Search::new(&reproduce, name, before, began, bounds, stop);
     let (small, outcome) = remove_steps(&from.spec, &outcome, missed.needs_faults, &mut search);
-    let (scenario, (_, difference)) = missed.with(&small).zip(missed.reproduce(&small)).ok_or_else(unstable)?;
+    let (mut scenario, (_, difference)) = missed.with(&small).zip(missed.reproduce(&small)).ok_or_else(unstable)?;
     let cause = if missed.needs_faults { "" } else { "; it is missed without any fault too" };
-    let scenario =
-        Scenario { name: name.into(), note: format!("{} minimised: {difference}{cause}", from.name), ..scenario };
+    (scenario.name, scenario.note) = (name.into(), format!("{} minimised: {difference}{cause}", from.name));
     let replays = Scenario::parse(name, &scenario.to_text()).is_ok_and(|read| {
         findings::differences(&read, &seed_run::run(&read.spec, None, false)) == [difference.clone()]
     });
@@ -297,22 +295,22 @@ fn scenario(from: &str, name: &str, goal: &Goal, mut spec: RunSpec, outcome: &Ou
     spec.checks.znodes.clear();
     let violation = outcome.violation.as_ref();
     let what = violation.map_or_else(String::new, |v| format!("{} at {} ms: {}", v.invariant, v.at_ms, v.text));
-    let mut expect = Expect { verdict: goal.verdict.into(), ..Expect::default() };
-    let mut note = format!("{from} minimised: {what}");
+    let mut scenario = Scenario::new(name, spec);
+    scenario.binary = seed_run::binary();
     let mut faults = outcome.faults_effective;
     if let Some(bug) = &goal.bug {
-        spec.mutant = None;
-        faults = seed_run::run(&spec, None, false).outcome.map_or(0, |o| o.faults_effective);
-        expect.verdict = "pass".into();
-        expect.mutants = BTreeMap::from([(bug.clone(), vec![goal.invariant.clone()])]);
+        scenario.spec.mutant = None;
+        faults = seed_run::run(&scenario.spec, None, false).outcome.map_or(0, |o| o.faults_effective);
+        scenario.expect.mutants = BTreeMap::from([(bug.clone(), vec![goal.invariant.clone()])]);
         let mistake = Planted::by_id(bug).map_or_else(String::new, |bug| format!(" ({bug:?})"));
-        note = format!("{from} minimised. With {bug} planted{mistake}: {what}");
+        scenario.note = format!("{from} minimised. With {bug} planted{mistake}: {what}");
     } else {
-        expect.invariant = Some(goal.invariant.clone());
+        (scenario.expect.verdict, scenario.expect.invariant) = (goal.verdict.into(), Some(goal.invariant.clone()));
+        scenario.note = format!("{from} minimised: {what}");
     }
     // Require the same number of effective faults, so that the scenario fails if its faults stop having an effect.
-    expect.min_faults = Some(faults).filter(|n| *n > 0);
-    Scenario { name: name.into(), note, version: VERSION.into(), binary: seed_run::binary(), spec, expect }
+    scenario.expect.min_faults = Some(faults).filter(|n| *n > 0);
+    scenario
 }
 
 /// Returns whether the scenario, serialised and parsed again, meets its expectations and is deterministic.
@@ -357,8 +355,8 @@ impl Minimised {
     /// Returns the spec of the failing run, with the planted bug enabled if one causes the failure.
     #[must_use]
     pub fn failing(&self) -> RunSpec {
-        let spec = self.scenario.spec.clone();
-        RunSpec { mutant: self.bug.clone().or(spec.mutant), ..spec }
+        let spec = &self.scenario.spec;
+        seed_run::with_mutant(spec.clone(), self.bug.as_deref().or(spec.mutant.as_deref()))
     }
 
     /// Returns a human-readable summary of the minimisation.
@@ -415,7 +413,7 @@ pub(crate) fn run(options: &Minimise) -> SimExit {
         return SimExit::Usage;
     }
     print(&if options.json { small.json(&file) } else { small.words(&file) });
-    for case in from.expect.reaches().iter().filter(|case| !small.scenario.expect.reaches().contains(case)) {
+    for case in from.expect.reaches.iter().filter(|case| !small.scenario.expect.reaches.contains(case)) {
         eprintln!("note: {}: the smaller run does not reach {case}, so the file does not expect it", file.display());
     }
     if !small.replays {

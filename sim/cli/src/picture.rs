@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use quorate_sim::RunSpec;
-use quorate_sim::freeze::freeze_faults;
 use quorate_sim::report::Picture;
 use quorate_sim::report::exercised::rule_of;
 use quorate_sim::report::story::{Story, Timeline};
+use quorate_sim::scenario::freeze::freeze_faults;
 use quorate_sim::scenario::verdict_of;
 use quorate_sim::simulation::Report;
 use quorate_support::version;
@@ -16,7 +16,7 @@ use serde_json::Value;
 use crate::conclusion::{Conclusion, unchecked};
 use crate::recording::lane::LANES;
 use crate::recording::replay::Replayed;
-use crate::seed_run::RunResult;
+use crate::seed_run::{RunResult, with_mutant};
 
 const PAGE: &str = include_str!("picture/page.html");
 const STYLE: &str = include_str!("picture/style.css");
@@ -72,7 +72,8 @@ pub struct DiagramInfo {
 impl DiagramInfo {
     /// Describes a simulated run. `file` is its scenario file, or `None` for a plain seed.
     #[must_use]
-    pub fn of_run(name: &str, spec: &RunSpec, file: Option<&Path>, ran: &RunResult) -> Self {
+    pub fn of_run(name: &str, file: Option<&Path>, ran: &RunResult) -> Self {
+        let spec = &ran.spec;
         let voters = (1..=spec.topology.voters).map(|n| Lane { name: format!("s{n}"), kind: "voter" });
         let last = spec.topology.voters;
         let observers =
@@ -84,16 +85,16 @@ impl DiagramInfo {
             let (commits, changes, faults) = (o.commits, o.leader_changes, o.faults_effective);
             format!("{commits} commits, {changes} leader changes, {faults} faults, {ms} virtual ms")
         });
-        let seeded = RunSpec { mutant: spec.mutant.clone(), ..RunSpec::from_seed(spec.seed) };
+        let seeded = with_mutant(RunSpec::from_seed(spec.seed), spec.mutant.as_deref());
         let command = match file.filter(|_| *spec != seeded) {
             Some(file) => format!("quorate sim replay {}{mutant}", crate::report::shell_word(file)),
             None => format!("quorate sim run --seed {}{mutant}", spec.seed),
         };
         let scenario = outcome.map(|outcome| {
-            let mut frozen = ran.scenario(name, spec);
+            let mut frozen = ran.scenario(name);
             freeze_faults(&mut frozen.spec, outcome);
             frozen.expect.trace_hash = None;
-            let mut file = serde_json::from_str(&frozen.to_json()).unwrap_or(Value::Null);
+            let mut file = serde_json::from_str(&frozen.to_text()).unwrap_or(Value::Null);
             // The page removes faults by their ids, which schema 2 leaves out if they are the positions.
             let steps = file.get_mut("faults").and_then(Value::as_array_mut).into_iter().flatten();
             steps.zip(&outcome.faults).for_each(|(step, fault)| step["id"] = fault.id.into());
@@ -131,7 +132,7 @@ impl DiagramInfo {
             story: report.story().clone(),
             ..RunResult::empty(&scenario.spec)
         };
-        let mut about = Self::of_run(&scenario.name, &scenario.spec, None, &ran);
+        let mut about = Self::of_run(&scenario.name, None, &ran);
         (about.command, about.scenario, about.is_application) = (command.into(), None, true);
         if let Some(failure) = report.failure().filter(|_| outcome.violation.is_none()) {
             (about.verdict, about.result) = ("application".into(), Some(Conclusion::Failed));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use quorate_sim::coverage::Tuple;
+use quorate_sim::check::coverage::Tuple;
 
 use crate::seed_run::RunResult;
 

@@ -29,10 +29,10 @@ pub(crate) fn run(options: &Run) -> SimExit {
     }
     let (ran, diagram_written) =
         run_with_output(&spec, &format!("seed {seed}"), None, &options.shown, options.reach, |_| Vec::new(), None);
-    let file = save_failure(&ran, &ran.spec, &options.common.out);
+    let file = save_failure(&ran, &options.common.out);
     let mut written = diagram_written && (file.is_some() || !ran.failed());
     if let Some(save) = &options.save {
-        written &= report::save(&ran.scenario(&format!("seed-{seed}"), &ran.spec), save);
+        written &= report::save(&ran.scenario(&format!("seed-{seed}")), save);
     }
     if options.common.json {
         print(&report::json(&ran, file.as_deref(), None, None));

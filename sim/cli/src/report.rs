@@ -3,12 +3,12 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use quorate_sim::coverage::Reached;
-use quorate_sim::internal::Comparison;
+use quorate_sim::check::coverage::Reached;
+use quorate_sim::check::trigger::TriggerKind;
 use quorate_sim::report::plain_text;
 use quorate_sim::report::story::Story;
 use quorate_sim::scenario::Scenario;
-use quorate_sim::trigger::TriggerKind;
+use quorate_sim::twins::Comparison;
 use serde::Serialize;
 
 use crate::conclusion::{Conclusion, beyond_fault_model, unchecked};
@@ -100,7 +100,12 @@ pub struct Replayed {
 }
 
 /// Returns the result of a run as one line of JSON, including the newline.
-pub(crate) fn json(ran: &RunResult, file: Option<&Path>, replayed: Option<Replayed>, twins: Option<&Comparison>) -> String {
+pub(crate) fn json(
+    ran: &RunResult,
+    file: Option<&Path>,
+    replayed: Option<Replayed>,
+    twins: Option<&Comparison>,
+) -> String {
     let cases = ran.triggers.iter().filter(|(kind, ..)| *kind == TriggerKind::Case).map(|(_, name, _)| name);
     let cases = replayed.is_some().then(|| cases.collect());
     let (differences, idle_faults, note) =

@@ -3,12 +3,12 @@
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-use quorate_sim::internal::Comparison;
 use quorate_sim::observe::RunKind;
 use quorate_sim::report::plain_text;
 use quorate_sim::report::story::duration_text;
 use quorate_sim::scenario::{Difference, Locator, Scenario};
 use quorate_sim::spec::FaultKind;
+use quorate_sim::twins::Comparison;
 use quorate_support::exit::SimExit;
 
 use crate::args::Replay;

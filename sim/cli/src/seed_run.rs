@@ -6,12 +6,12 @@ use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use quorate_core::mutant::Planted;
+use quorate_sim::check::trigger::Triggers;
 use quorate_sim::check::{Checks, ReplyCounts};
-use quorate_sim::internal::{Comparison, compare_with_zookeeper, run_compared};
 use quorate_sim::report::exercised::Exercised;
 use quorate_sim::report::story::{Story, StoryCheck};
-use quorate_sim::scenario::{DETERMINISM, Expect, Scenario, VERSION, verdict_of};
-use quorate_sim::trigger::Triggers;
+use quorate_sim::scenario::{DETERMINISM, Scenario, verdict_of};
+use quorate_sim::twins::{Comparison, compare_with_zookeeper, run_compared};
 use quorate_sim::{Check, Options, Outcome, RunSpec, Verdict, Violation};
 
 /// The invariants that are still checked after the faults have exceeded the fault model.
@@ -97,13 +97,16 @@ impl RunResult {
     }
     /// Returns a scenario that reproduces this run.
     #[must_use]
-    pub fn scenario(&self, name: &str, spec: &RunSpec) -> Scenario {
-        if let Some(outcome) = &self.outcome {
-            return Scenario { binary: binary(), ..Scenario::found(name, spec.clone(), outcome) };
-        }
-        let note = self.violation.as_ref().map(|v| v.text.clone()).unwrap_or_default();
-        let expect = Expect { verdict: self.verdict.into(), ..Expect::default() };
-        Scenario { name: name.into(), note, version: VERSION.into(), binary: 0, spec: spec.clone(), expect }
+    pub fn scenario(&self, name: &str) -> Scenario {
+        let Some(outcome) = &self.outcome else {
+            let mut scenario = Scenario::new(name, self.spec.clone());
+            scenario.note = self.violation.as_ref().map(|v| v.text.clone()).unwrap_or_default();
+            scenario.expect.verdict = self.verdict.into();
+            return scenario;
+        };
+        let mut scenario = Scenario::found(name, self.spec.clone(), outcome);
+        scenario.binary = binary();
+        scenario
     }
 }
 
@@ -214,12 +217,15 @@ pub(crate) fn twins_of(spec: &RunSpec) -> Option<Comparison> {
 
 /// Returns the spec of a seed, optionally with a planted bug. Fails if this build cannot enable that bug.
 pub fn spec_of(seed: u64, mutant: Option<&str>) -> Result<RunSpec, String> {
-    let mut spec = RunSpec::from_seed(seed);
-    if let Some(id) = mutant {
-        can_plant(id)?;
-        spec.mutant = Some(id.to_string());
-    }
-    Ok(spec)
+    mutant.map_or(Ok(()), can_plant)?;
+    Ok(with_mutant(RunSpec::from_seed(seed), mutant))
+}
+
+/// Returns `spec` with this planted bug, or without any.
+#[must_use]
+pub fn with_mutant(mut spec: RunSpec, mutant: Option<&str>) -> RunSpec {
+    spec.mutant = mutant.map(String::from);
+    spec
 }
 
 /// Checks that the planted bug `id` exists and that this build can enable it.

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use quorate_sim::internal::Comparison;
 use quorate_sim::report::{HEADER, Picture};
+use quorate_sim::twins::Comparison;
 use quorate_sim::{Options, RunSpec};
 use quorate_support::output::print_line;
 
@@ -35,7 +35,7 @@ pub(crate) fn run_with_output(
     let options = Options { trace, reach, messages: shown.messages, picture: picture.as_mut(), ..Options::default() };
     let ran = seed_run::run_with_options(spec, options);
     let written = picture.zip(shown.html.as_ref()).is_none_or(|(mut picture, html)| {
-        let mut about = picture::DiagramInfo::of_run(name, spec, file, &ran);
+        let mut about = picture::DiagramInfo::of_run(name, file, &ran);
         about.story_sections.extend(twins.map(|twins| ("twins", crate::twins::lines(twins))));
         about.failures = misses(&ran);
         about.result = Some(Conclusion::of(&ran, !about.failures.is_empty()));

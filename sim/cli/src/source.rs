@@ -1,10 +1,11 @@
 //! Loads the input of a command, which is a seed or a scenario file, and optionally enables a planted bug in it.
 
+use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::Mutex;
 
-use quorate_sim::RunSpec;
-use quorate_sim::internal::planted;
-use quorate_sim::scenario::{self, Expect, Problem, Scenario, VERSION};
+use quorate_sim::report::plain_text;
+use quorate_sim::scenario::{self, Expect, Locator, Problem, Scenario};
 use quorate_support::encoding::as_utf8;
 use quorate_support::input::{self, Limit};
 
@@ -37,7 +38,7 @@ pub fn read<'a>(path: &Path, bytes: &'a [u8], mutant: Option<&str>) -> Result<(S
     }
     if let Some(id) = mutant {
         seed_run::can_plant(id)?;
-        scenario.spec = planted(&scenario, id);
+        scenario.spec = scenario.planted(id);
     }
     Ok((scenario, text))
 }
@@ -52,7 +53,19 @@ pub(crate) fn parse<'a>(path: &Path, bytes: &'a [u8]) -> Result<(Scenario, &'a s
     // Callers start the message with "error: ", so the further lines get that prefix here.
     let scenario =
         Scenario::parse_all(&name, text).map_err(|problems| problems.to_string().replace('\n', "\nerror: "))?;
+    print_notes(&name, text);
     Ok((scenario, text))
+}
+
+/// Says which keys of a scenario file no longer have an effect. Each is named once, because `sim attach` reads a file
+/// for every run.
+pub fn print_notes(name: &str, text: &str) {
+    static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    for note in Locator::new(name, text).notes().iter().map(ToString::to_string) {
+        if PRINTED.lock().is_ok_and(|mut printed| printed.insert(note.clone())) {
+            eprintln!("note: {}", plain_text(&note));
+        }
+    }
 }
 
 /// Interprets `text` as a seed (decimal or 0x…) or, failing that, as the path of a scenario file.
@@ -69,7 +82,9 @@ pub fn seed_or_file(text: &str, mutant: Option<&str>) -> Result<Scenario, String
         }
         return file(path, mutant);
     };
-    let spec: RunSpec = seed_run::spec_of(seed, mutant)?;
+    let spec = seed_run::spec_of(seed, mutant)?;
     let name = mutant.map_or_else(|| format!("seed-{seed}"), |id| format!("{id}-seed-{seed}"));
-    Ok(Scenario { name, note: String::new(), version: VERSION.into(), binary: 0, spec, expect: Expect::default() })
+    let mut scenario = Scenario::new(name, spec);
+    scenario.expect = Expect::default();
+    Ok(scenario)
 }

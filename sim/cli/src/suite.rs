@@ -203,14 +203,7 @@ impl<'a> Suite<'a> {
     pub(crate) fn finish(mut self) -> SimExit {
         self.totals.seconds = self.began.elapsed().as_secs_f64();
         let (title, headline, exit) = ("quorate sim replay".into(), self.headline(), self.exit);
-        let results = Results {
-            title,
-            headline,
-            exit,
-            cases: self.cases,
-            of_files: true,
-            totals: &self.totals,
-        };
+        let results = Results { title, headline, exit, cases: self.cases, of_files: true, totals: &self.totals };
         if results.write(&self.options.reports) { exit } else { exit.worse(SimExit::Usage) }
     }
 }

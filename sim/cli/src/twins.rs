@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-pub(crate) use quorate_sim::internal::REFERENCE;
-use quorate_sim::internal::{Comparison, Costs};
+use quorate_sim::report::costs::Costs;
 use quorate_sim::report::story::duration_text;
+use quorate_sim::twins::Comparison;
+pub(crate) use quorate_sim::twins::REFERENCE;
 use serde::{Deserialize, Serialize};
 
 /// One figure on Quorate and on the reference.

@@ -303,8 +303,7 @@ fn read_saved_entries(file: &Path) -> Result<Vec<Entry>, String> {
                 let is_row =
                     serde_json::from_str::<serde_json::Value>(line).is_ok_and(|row| row["killed"].is_boolean());
                 if !is_row {
-                    let what =
-                        "not a result line of `cargo tools-planted mutants --json`; remove this line or use another file";
+                    let what = "not a result line of `cargo tools-planted mutants --json`; remove this line or use another file";
                     return Err(format!("{}:{}: {what}", file.display(), n + 1));
                 }
                 entries.extend(Entry::parse(line));
@@ -344,14 +343,14 @@ fn progress_printer(id: &'static str, n: usize, of: usize, budget: Duration) -> 
 
 fn kill(options: &Mutants, found: &SearchResult) -> Kill {
     let Some((ran, cost)) = &found.kill else { return Kill::survived(found) };
-    let file = options.out.as_ref().and_then(|out| findings::save_failure(ran, &ran.spec, out));
-    Kill::new(found, ran, cost, replays(ran, &ran.spec), file)
+    let file = options.out.as_ref().and_then(|out| findings::save_failure(ran, out));
+    Kill::new(found, ran, cost, replays(ran), file)
 }
 
 /// Returns whether the run's scenario, serialised and parsed again, reproduces the same result.
 #[must_use]
-pub fn replays(ran: &RunResult, spec: &quorate_sim::RunSpec) -> bool {
-    let text = ran.scenario("again", spec).to_text();
+pub fn replays(ran: &RunResult) -> bool {
+    let text = ran.scenario("again").to_text();
     let Ok(scenario) = Scenario::parse("again", &text) else { return false };
     findings::differences(&scenario, &seed_run::run(&scenario.spec, None, false)).is_empty()
 }

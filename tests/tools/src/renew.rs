@@ -55,7 +55,7 @@ impl Renewal<'_> {
     /// Saves a run that has failed without a planted bug.
     fn save_failure(&self, ran: &RunResult, name: &str) {
         let file = self.options.out.join(format!("quorate-{name}-seed-{}.json", ran.seed));
-        let is_saved = report::save(&ran.scenario(name, &ran.spec), &file);
+        let is_saved = report::save(&ran.scenario(name), &file);
         let reason = ran.violation.as_ref().map(|v| format!("{}: {}", v.invariant, v.text)).unwrap_or_default();
         self.tell(
             &file,

@@ -37,7 +37,8 @@ impl World for Simulated {
     const SEEDS: u64 = 12;
 
     fn run(&mut self, seed: u64, machines: Vec<Rule>) -> Facts {
-        let mut spec = RunSpec { seed, ..RunSpec::default() };
+        let mut spec = RunSpec::default();
+        spec.seed = seed;
         spec.topology.voters = machines.len() as u32;
         spec.topology.clients = 0;
         // The delays range from negligible to longer than a whole burst takes to send.

@@ -152,7 +152,8 @@ fn the_epoch_jumps_and_every_member_gets_the_same_file() {
     assert_eq!(written(), written());
     assert_eq!(restore(&scratch, &[scratch.dir(), "--epoch", "9"]).unwrap()["start_zxid"], "0x900000002");
     assert!(restore(&scratch, &[scratch.dir(), "--epoch", "3"]).unwrap_err().1.contains("must be above"));
-    let (code, _, err) = quorate(&["restore", "--from", scratch.dir(), "--data-dir", &format!("{}/new/version-2", scratch.dir())]);
+    let (code, _, err) =
+        quorate(&["restore", "--from", scratch.dir(), "--data-dir", &format!("{}/new/version-2", scratch.dir())]);
     assert!(code == 2 && err.contains("name its parent, the dataDir"), "{err}");
 }
 

@@ -97,7 +97,14 @@ fn restored_ensemble_has_the_tree_at_the_snapshot_zxid() {
     let servers: Vec<Server> = (1..=3)
         .map(|i| {
             let to = dir.join(format!("data{i}"));
-            let done = run_json(&["restore", "--from", backup.to_str().unwrap(), "--data-dir", to.to_str().unwrap(), "--json"]);
+            let done = run_json(&[
+                "restore",
+                "--from",
+                backup.to_str().unwrap(),
+                "--data-dir",
+                to.to_str().unwrap(),
+                "--json",
+            ]);
             assert_eq!((&done[0]["zxid"], &done[0]["znodes"]), (&zxid.into(), &(want.len() + 4).into()), "{done:?}");
             digest = done[0]["digest"].clone();
             Server::start(&dir, i, first + i, &format!("{STEADY_LEADER}{members}"))

@@ -22,10 +22,9 @@ fn no_server_starts_until_a_killed_restore_is_run_again() {
     let (source, dir) = (history(), TempDir::new("unfinished"));
     let (data, keeper) =
         (dir.file("data1"), concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/keeper/snapshot_42.bin.zstd"));
-    for arguments in [
-        &["restore", "--from", source.dir(), "--data-dir", &data][..],
-        &["snapshot", "import", keeper, &data],
-    ] {
+    for arguments in
+        [&["restore", "--from", source.dir(), "--data-dir", &data][..], &["snapshot", "import", keeper, &data]]
+    {
         // The kernel kills the command at its first write to a file. For the first command, that is a progress message.
         let mut limited = Command::new("sh");
         limited.args(["-c", r#"ulimit -c 0; ulimit -f 0; exec "$@""#, "sh", env!("CARGO_BIN_EXE_quorate")]);

@@ -69,7 +69,8 @@ fn a_resumed_campaign_keeps_its_failures_and_refuses_other_options() {
     assert_eq!(read(&file), before);
 
     let earlier = dir.file("earlier.json");
-    std::fs::copy(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/releases/0.4.0/campaign.json"), &earlier).unwrap();
+    std::fs::copy(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/releases/0.4.0/campaign.json"), &earlier)
+        .unwrap();
     assert_error(&run_sim(&["fuzz", "--resume", &earlier]), 2, "its seeds give other runs in this one");
     let notes = write(&dir.join("notes.txt"), "{}");
     assert_error(&run_sim(&["fuzz", "--resume", &notes]), 2, "not a campaign summary");

@@ -84,4 +84,3 @@ fn production_seeds_pass() {
         assert_eq!(line["verdict"], "pass", "{line}");
     }
 }
-

@@ -60,6 +60,8 @@ fn parse(name: &str, text: &str) -> Result<Summary, String> {
 fn upgrade(mut report: Value) -> Value {
     report["schema"] = SCHEMA.into();
     let generator = report.as_object_mut().and_then(|fields| fields.remove("generator")).unwrap_or(1.into());
+    rename(&mut report, "excused", "inconclusive");
+    rename(&mut report["faults"], "stop", "restart-if-running");
     if let Some(settings) = report["settings"].as_object_mut() {
         settings.remove("connections");
         if let Some(Value::String(version)) = settings.get_mut("version") {
@@ -67,6 +69,12 @@ fn upgrade(mut report: Value) -> Value {
         }
     }
     report
+}
+
+fn rename(object: &mut Value, old: &str, new: &str) {
+    if let Some(value) = object.as_object_mut().and_then(|fields| fields.remove(old)) {
+        object[new] = value;
+    }
 }
 
 /// Returns a setting that shows two reports to be of different campaigns. Shards must also split the same seeds.

@@ -25,10 +25,10 @@ fn lines(rows: &[Row]) -> String {
 pub(crate) fn fault_label(kind: &str) -> String {
     let variant = match kind {
         "torn-write" => " (torn)",
-        "stop" => " (if_running)",
+        "restart-if-running" => " (if_running)",
         _ => "",
     };
-    format!("{}{variant}", quorate_sim::internal::fault_name(kind))
+    format!("{}{variant}", quorate_sim::spec::fault_name(kind))
 }
 
 impl Summary {

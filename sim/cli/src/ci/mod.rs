@@ -113,7 +113,7 @@ impl<'a> Results<'a> {
             cases.push(Case { message, ..Case::new(name, status, result) });
         };
         let (worse, idle): (Vec<_>, Vec<_>) =
-            totals.shortfalls.iter().cloned().partition(|text| quorate_sim::internal::is_about_twins(text));
+            totals.shortfalls.iter().cloned().partition(|text| quorate_sim::twins::is_about_twins(text));
         if !worse.is_empty() {
             add("twins", Status::Failed, "worse than the twins too often", worse.join("\n"));
         }
@@ -126,12 +126,12 @@ impl<'a> Results<'a> {
         if totals.ended == Ended::Stopped {
             add("remaining seeds", Status::Error, "interrupted", "a signal interrupted the campaign".into());
         }
-        if totals.excused > 0 {
+        if totals.inconclusive > 0 {
             let message =
-                format!("{} could not recover from faults beyond the fault model", count(totals.excused, "run"));
+                format!("{} could not recover from faults beyond the fault model", count(totals.inconclusive, "run"));
             add("inconclusive seeds", Status::Skipped, "inconclusive", message);
         }
-        let partly = totals.partly_checked() - totals.excused;
+        let partly = totals.partly_checked() - totals.inconclusive;
         if partly > 0 {
             let message = totals.caveat().unwrap_or_else(|| format!("{} partly checked", count(partly, "run")));
             add("partly checked seeds", Status::PartlyChecked, Conclusion::PartlyChecked.words(), message);
@@ -177,8 +177,10 @@ impl<'a> Results<'a> {
         if !self.of_files {
             rows.push(("seeds", totals.seeds_text()));
             let (passed, partly, failed) = (totals.fully_passed(), totals.partly_checked(), totals.failed());
-            let runs =
-                format!("{passed} passed, {partly} partly checked ({} inconclusive), {failed} failed", totals.excused);
+            let runs = format!(
+                "{passed} passed, {partly} partly checked ({} inconclusive), {failed} failed",
+                totals.inconclusive
+            );
             rows.push(("runs", runs));
         }
         rows.extend(totals.caveat().map(|caveat| ("partly checked", caveat)));

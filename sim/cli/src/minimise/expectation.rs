@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate_sim::freeze::freeze_faults;
-use quorate_sim::scenario::{Difference, Expect, Scenario, VERSION};
+use quorate_sim::scenario::freeze::freeze_faults;
+use quorate_sim::scenario::{Difference, Scenario};
 use quorate_sim::spec::FaultKind;
 use quorate_sim::{Outcome, RunSpec};
 
@@ -30,9 +30,11 @@ impl Missed {
         if spec.faults.swarm || !spec.faults.generate.is_empty() || has_schedule {
             freeze_faults(&mut spec, outcome);
         }
-        let expect = Expect { verdict: ran.verdict.into(), ..from.expect.only(&difference.field) };
-        spec.checks.znodes = expect.znodes.keys().cloned().collect();
-        let scenario = Scenario { version: VERSION.into(), binary: seed_run::binary(), spec, expect, ..from.clone() };
+        let mut scenario = Scenario::new(&from.name, spec);
+        (scenario.note, scenario.binary) = (from.note.clone(), seed_run::binary());
+        scenario.expect = from.expect.only(&difference.field);
+        scenario.expect.verdict = ran.verdict.into();
+        scenario.spec.checks.znodes = scenario.expect.znodes.keys().cloned().collect();
         let mut missed = Self { scenario, difference, needs_faults: false };
         missed.needs_faults = missed.is_met_without_faults(&missed.scenario.spec);
         Some(missed)
@@ -48,16 +50,9 @@ impl Missed {
             let mut equals = spec.workload.explicit.iter().enumerate().filter(|(_, op)| **op == all[*i]);
             answers.insert(equals.nth(equals_before)?.0, answer.clone());
         }
-        let Scenario { name, note, version, binary, expect, .. } = &self.scenario;
-        let (name, note, version, expect) = (name.clone(), note.clone(), version.clone(), expect.clone());
-        Some(Scenario {
-            name,
-            note,
-            version,
-            binary: *binary,
-            spec: spec.clone(),
-            expect: Expect { answers, ..expect },
-        })
+        let mut scenario = self.scenario.clone();
+        (scenario.spec, scenario.expect.answers) = (spec.clone(), answers);
+        Some(scenario)
     }
 
     fn is_met_without_faults(&self, spec: &RunSpec) -> bool {

@@ -1,7 +1,7 @@
 //! Tests of the totals of a campaign.
 
-use quorate_support::exit::SimExit;
 use quorate_sim_cli::campaign::{Amount, FLOOR_RUNS, Settings, Shard, Span, Summary};
+use quorate_support::exit::SimExit;
 
 #[test]
 fn shards_cover_all_seeds_without_overlap() {
@@ -33,7 +33,7 @@ fn missed_thresholds_fail_the_campaign() {
         |s| s.worked = 949,
         |s| s.leader_changes.sum = 999,
         |s| s.faults_effective.sum = 2999,
-        |s| s.excused = 11,
+        |s| s.inconclusive = 11,
         |s| s.widened = 41,
     ];
     for degrade in lacking {

@@ -15,7 +15,7 @@ fn frozen(from: &Scenario) -> Frozen {
         frozen.again.outcome,
         frozen.first.outcome
     );
-    let (spec, text) = (&frozen.scenario.spec, frozen.scenario.to_json());
+    let (spec, text) = (&frozen.scenario.spec, frozen.scenario.to_text());
     assert!(
         !spec.faults.swarm && spec.faults.generate.is_empty(),
         "{}: the frozen scenario still generates faults",
@@ -24,17 +24,9 @@ fn frozen(from: &Scenario) -> Frozen {
     assert_eq!((spec.workload.generate.ops, spec.workload.generate.min_commits), (0, 0), "{}", from.name);
     assert!(spec.timing.snap_count > 0 && spec.timing.window > 0 && spec.timing.epoch_len > 0, "{}", from.name);
     let read = Scenario::parse(&from.name, &text).unwrap_or_else(|problem| panic!("{problem}"));
-    assert_eq!(read.to_json(), text, "{}: the text must survive a JSON round trip", from.name);
-    if text.contains("quorate-scenario/1") {
-        assert_eq!(read, frozen.scenario, "{}: the scenario must survive a JSON round trip", from.name);
-    } else {
-        // Schema 2 keeps the run, but not the exact form of its workload.
-        let digest = quorate_sim_cli::seed_run::run(&read.spec, None, false).outcome.map(|outcome| outcome.digest);
-        assert_eq!(digest, frozen.again.outcome.as_ref().map(|outcome| outcome.digest), "{}", from.name);
-    }
-    Scenario::parse(&from.name, &read.to_text()).unwrap_or_else(|problem| panic!("{problem}"));
-    let brief = Scenario::parse(&from.name, &read.to_brief_json()).unwrap_or_else(|problem| panic!("{problem}"));
-    assert_eq!(brief, read, "{}: fields omitted from the brief JSON must have their defaults", from.name);
+    assert_eq!(read.to_text(), text, "{}: the text must survive a round trip", from.name);
+    let digest = quorate_sim_cli::seed_run::run(&read.spec, None, false).outcome.map(|outcome| outcome.digest);
+    assert_eq!(digest, frozen.again.outcome.as_ref().map(|outcome| outcome.digest), "{}", from.name);
     frozen
 }
 
@@ -84,4 +76,3 @@ fn runs_without_writes_or_with_unfinished_work_are_frozen() {
         assert_eq!(frozen.scenario.spec.workload.unfinished, is_unfinished, "{rest}");
     }
 }
-

@@ -54,9 +54,9 @@ fn invalid_names_are_refused() {
 fn cases_survive_writing_and_freezing() {
     let scenario = parse(POWER_CUT, r#""reaches": ["all-lose-power"], "mutants": {"K01": ["Z13"]}"#).unwrap();
     let frozen = Frozen::new(&scenario).unwrap().scenario;
-    for text in [scenario.to_text(), scenario.to_json(), scenario.with_seed(3).to_text(), frozen.to_text()] {
+    for text in [scenario.to_text(), scenario.with_seed(3).to_text(), frozen.to_text()] {
         let expect = Scenario::parse("s.json", &text).unwrap().expect;
-        assert!(expect.reaches() == ["all-lose-power"] && expect.planted_bugs().eq(["K01"]), "{text}");
+        assert!(expect.reaches == ["all-lose-power"] && expect.mutants.keys().eq(["K01"]), "{text}");
     }
 }
 
@@ -65,7 +65,7 @@ fn a_minimised_file_keeps_the_cases_that_it_reaches() {
     let expect = r#""reaches": ["all-lose-power", "clone-syncs"], "longest_outage": "50ms""#;
     let bounds = Bounds { budget: Duration::from_secs(600), jobs: 1, tell: false };
     let small = minimise(&parse(POWER_CUT, expect).unwrap(), "small", &bounds, &Stop::default()).unwrap();
-    assert_eq!(small.scenario.expect.reaches(), ["all-lose-power"]);
+    assert_eq!(small.scenario.expect.reaches, ["all-lose-power"]);
 }
 
 #[test]

@@ -44,7 +44,10 @@ impl Session {
     }
 
     /// Retries opening a session until the server accepts it, a minute has passed or the callback returns an error.
-    pub(crate) fn open_eventually(server: SocketAddr, check_interrupt: impl FnMut() -> io::Result<()>) -> io::Result<Self> {
+    pub(crate) fn open_eventually(
+        server: SocketAddr,
+        check_interrupt: impl FnMut() -> io::Result<()>,
+    ) -> io::Result<Self> {
         Self::open_with_retries(server, DEFAULT_TIMEOUT, check_interrupt)
     }
 

@@ -214,10 +214,7 @@ pub(crate) fn run(options: &Bench) -> Exit {
             .chain(options.tls.then_some("tls"))
             .find(|name| !WITH_ETCD.contains(name))
     {
-        eprintln!(
-            "error: `{name}` cannot measure etcd; with --against etcd, choose from {}",
-            WITH_ETCD.join(", ")
-        );
+        eprintln!("error: `{name}` cannot measure etcd; with --against etcd, choose from {}", WITH_ETCD.join(", "));
         return Exit::Invalid;
     }
     match measure(options) {

@@ -225,7 +225,12 @@ struct Node {
 
 impl Ensemble {
     /// Writes the configuration for new servers without starting them.
-    pub(crate) fn configure(setting: &BenchSettings, side: &Side, name: &str, shape: EnsembleOptions) -> io::Result<Self> {
+    pub(crate) fn configure(
+        setting: &BenchSettings,
+        side: &Side,
+        name: &str,
+        shape: EnsembleOptions,
+    ) -> io::Result<Self> {
         Self::configure_on(setting, side, name, shape, Placement::Loopback)
     }
 

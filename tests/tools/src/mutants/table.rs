@@ -64,7 +64,13 @@ impl Kill {
         }
     }
     /// Creates the result of a finished search whose first failing run is `ran`.
-    pub(super) fn new(found: &SearchResult, ran: &RunResult, cost: &Cost, replays: bool, file: Option<PathBuf>) -> Self {
+    pub(super) fn new(
+        found: &SearchResult,
+        ran: &RunResult,
+        cost: &Cost,
+        replays: bool,
+        file: Option<PathBuf>,
+    ) -> Self {
         Self {
             trials: found.total.runs,
             failures: found.failures,
@@ -241,8 +247,11 @@ impl Entry {
         let Row { id, source, mutation, violates, .. } = self.row;
         let head = format!("| {id} | {source} | {mutation} | {word} | {} |", violates.join(" "));
         let Some(kill) = &self.kill else {
-            let file =
-                self.row.rare.as_ref().map(|file| format!("[scenario file](../scenarios/{file}); seeds rarely detect it"));
+            let file = self
+                .row
+                .rare
+                .as_ref()
+                .map(|file| format!("[scenario file](../scenarios/{file}); seeds rarely detect it"));
             return format!("{head} {} | | | | | | |\n", file.as_deref().or(reason).unwrap_or_default());
         };
         let Some((_, invariant, seed)) = self.first() else {

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use quorate_core::mutant::Planted;
-use quorate_sim::internal::{control, planted, variant};
 use quorate_sim::scenario::{Expect, Scenario};
+use quorate_sim::search::variants::{control, variant};
 use quorate_sim_cli::freeze::name_of;
 use quorate_sim_cli::minimise::{Bounds, minimise};
 use quorate_sim_cli::seed_run::{self, RunResult};
@@ -38,8 +38,8 @@ enum Flaw {
 }
 
 fn check_bugs(scenario: &Scenario) -> Result<(), Flaw> {
-    scenario.expect.planted_bugs().filter(|_| cfg!(feature = "mutants")).try_for_each(|bug| {
-        let outcome = seed_run::run(&planted(scenario, bug), None, false).outcome;
+    scenario.expect.mutants.keys().filter(|_| cfg!(feature = "mutants")).try_for_each(|bug| {
+        let outcome = seed_run::run(&scenario.planted(bug), None, false).outcome;
         match outcome.and_then(|outcome| scenario.differences_with(bug, &outcome)) {
             Some(differences) => differences.first().map_or(Ok(()), |first| Err(Flaw::Stale(first.to_string()))),
             None => Err(Flaw::Stale(format!("the simulator panics with {bug} planted"))),
@@ -53,14 +53,13 @@ fn check_run(scenario: &Scenario) -> Result<(), Flaw> {
         return Err(Flaw::Failure(ran.into()));
     }
     let idle = ran.outcome.iter().flat_map(|outcome| scenario.idle(outcome));
-    let unmet: Vec<_> =
-        findings::differences(scenario, &ran).into_iter().chain(idle).map(|d| d.to_string()).collect();
+    let unmet: Vec<_> = findings::differences(scenario, &ran).into_iter().chain(idle).map(|d| d.to_string()).collect();
     if !unmet.is_empty() {
         return Err(Flaw::Stale(unmet.join("; ")));
     }
     let (control, lacks) = control(&scenario.spec);
     let is_reached = || scenario.expect.unreached(&seed_run::run(&control, None, false).triggers).is_empty();
-    match !scenario.expect.reaches().is_empty() && is_reached() {
+    match !scenario.expect.reaches.is_empty() && is_reached() {
         true => Err(Flaw::Stale(format!("expect.reaches: the run also reaches these cases without its {lacks}"))),
         false => Ok(()),
     }
@@ -83,10 +82,11 @@ impl Renewal<'_> {
     }
 
     /// Returns the text of a candidate for `file`, if a reader of that text finds no flaw.
-    fn accept(&self, file: &Path, candidate: Scenario) -> Option<String> {
+    fn accept(&self, file: &Path, mut candidate: Scenario) -> Option<String> {
         let name = name_of(file);
         // The file's name serves as the scenario's, and the file is maintained with the code.
-        let text = Scenario { name: String::new(), version: String::new(), binary: 0, ..candidate }.to_text();
+        (candidate.name, candidate.version, candidate.binary) = Default::default();
+        let text = candidate.to_text();
         let read = Scenario::parse(&name, &text).ok()?;
         match check_bugs(&read).and_then(|()| check_run(&read)) {
             Ok(()) => return Some(text),
@@ -102,7 +102,11 @@ impl Renewal<'_> {
             Err(Flaw::Failure(ran)) => return self.save_failure(&ran, &scenario.name),
             Err(Flaw::Stale(why)) => why,
         };
-        let vary = |n| self.accept(file, Scenario { spec: variant(&scenario.spec, n), ..scenario.clone() });
+        let vary = |n| {
+            let mut candidate = scenario.clone();
+            candidate.spec = variant(&scenario.spec, n);
+            self.accept(file, candidate)
+        };
         if let Some(text) = self.attempts().find_map(vary) {
             return self.write(file, &text, "varied", &why);
         }
@@ -137,19 +141,22 @@ impl Renewal<'_> {
     fn find_seed(&self, file: &Path, row: &Row, expect: &Expect) -> Option<String> {
         let name = name_of(file);
         // A file that is not named after the bug is about the invariants that it lists.
-        let fits =
-            |invariant: &str| match expect.mutants.get(&row.id).filter(|_| !name.starts_with(&format!("{}-", row.id))) {
-                Some(listed) => listed.iter().any(|id| id == invariant),
-                None => row.expects(invariant),
-            };
+        let fits = |invariant: &str| match expect
+            .mutants
+            .get(&row.id)
+            .filter(|_| !name.starts_with(&format!("{}-", row.id)))
+        {
+            Some(listed) => listed.iter().any(|id| id == invariant),
+            None => row.expects(invariant),
+        };
         self.attempts().find_map(|seed| {
             let ran = seed_run::run(&seed_run::spec_of(seed, Some(&row.id)).ok()?, None, false);
             let invariant = ran.violation.as_ref().filter(|v| ran.failed() && fits(v.invariant))?.invariant;
             let bounds = Bounds { budget: self.options.budget, jobs: 1, tell: false };
-            let mut small = minimise(&ran.scenario(&name, &ran.spec), &name, &bounds, &self.stop).ok()?.scenario;
+            let mut small = minimise(&ran.scenario(&name), &name, &bounds, &self.stop).ok()?.scenario;
             small.note =
                 format!("Minimised from seed {seed}. Planted bug {} violates {invariant}: {}.", row.id, row.mutation);
-            small.expect.set_reaches(expect.reaches().to_vec());
+            small.expect.reaches = expect.reaches.clone();
             small.expect.mutants.contains_key(&row.id).then(|| self.accept(file, small))?
         })
     }

@@ -18,7 +18,7 @@ const TABLE: &str = "sim/MUTANTS.md";
 const NO_SEED: &str = "none";
 
 fn spec_of(seed: u64, bug: Option<&str>) -> RunSpec {
-    RunSpec { mutant: bug.map(String::from), ..RunSpec::from_seed(seed) }
+    seed_run::with_mutant(RunSpec::from_seed(seed), bug)
 }
 
 impl Renewal<'_> {
@@ -33,7 +33,9 @@ impl Renewal<'_> {
             ran.outcome.map_or(0, |outcome| outcome.digest.wrapping_add(ran.triggers.iter().count() as u64))
         });
         let (runs, sum) = (self.options.runs, sums.into_iter().fold(0, u64::wrapping_add));
-        format!("# Chosen by `cargo tools-planted renew` from {runs} seeds. The checksum of these runs was {sum:#018x}.\n")
+        format!(
+            "# Chosen by `cargo tools-planted renew` from {runs} seeds. The checksum of these runs was {sum:#018x}.\n"
+        )
     }
 
     /// Chooses the corpus again if its seeds run differently, and returns whether they do.

@@ -139,7 +139,8 @@ impl Sum {
 /// Returns a typical spec: five voters, ten clients, 2 s ticks, 30 s sessions, and the seed's random faults for
 /// `seconds`.
 fn usual(seed: u64, seconds: i64, ops: u32) -> RunSpec {
-    let mut spec = RunSpec { seed, ..RunSpec::default() };
+    let mut spec = RunSpec::default();
+    spec.seed = seed;
     spec.topology.voters = 5;
     spec.topology.clients = 10;
     spec.timing.tick_ms = 2000;
@@ -186,7 +187,8 @@ pub(super) fn idle(_: &SimBench) -> Result<Vec<Row>, String> {
 
 /// Returns a spec without faults in which clients write as fast as the servers respond.
 fn busy(voters: u32, clients: u32, ops: u32) -> RunSpec {
-    let mut spec = RunSpec { seed: 1, ..RunSpec::default() };
+    let mut spec = RunSpec::default();
+    spec.seed = 1;
     spec.topology.voters = voters;
     spec.topology.clients = clients;
     spec.faults.swarm = false;

@@ -13,7 +13,6 @@ use quorate_support::exit::SimExit;
 use quorate_support::output::print;
 use serde::Serialize;
 
-
 /// The arguments of `cargo tools sim-bench`.
 #[derive(Debug, Args)]
 pub struct SimBench {
@@ -155,13 +154,7 @@ mod tests {
 
     #[test]
     fn a_small_ensemble_is_measured() {
-        let many = measure::servers(&SimBench {
-            only: Vec::new(),
-            voters: 3,
-            servers: 300,
-            json: false,
-            check: false,
-        });
+        let many = measure::servers(&SimBench { only: Vec::new(), voters: 3, servers: 300, json: false, check: false });
         assert!(many.unwrap()[0].name.starts_with("300 servers"), "server ids above 255 must work");
         // With 31 voters the configuration text is large enough to be shared between election notifications.
         let options = SimBench { only: Vec::new(), voters: 31, servers: 50, json: false, check: false };

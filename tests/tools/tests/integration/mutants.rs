@@ -45,8 +45,7 @@ fn every_planted_bug_is_found() {
             missed.push(&row.id);
             continue;
         };
-        let spec = seed_run::spec_of(ran.seed, Some(&row.id)).expect("this build can plant bugs");
-        assert!(replays(&ran, &spec), "{}, seed {}: the saved scenario gives a different result", row.id, ran.seed);
+        assert!(replays(&ran), "{}, seed {}: the saved scenario gives a different result", row.id, ran.seed);
     }
     assert!(missed.is_empty(), "not found within {SEEDS} seeds: {missed:?}");
 }
@@ -85,10 +84,12 @@ fn sigint_stops_the_search_and_keeps_the_table() {
     std::fs::write(&table, "whole").expect("writable");
     // The first bug is found quickly; the second is almost never found.
     let mut child = tool("mutants")
-            .args(["--ids", "K01,Q15", "--trials", "1", "--json", "--table"])
-            .arg(&table)
-            .stdout(std::process::Stdio::piped())
-            .stderr(std::process::Stdio::null()).spawn().expect("the tool starts");
+        .args(["--ids", "K01,Q15", "--trials", "1", "--json", "--table"])
+        .arg(&table)
+        .stdout(std::process::Stdio::piped())
+        .stderr(std::process::Stdio::null())
+        .spawn()
+        .expect("the tool starts");
     let mut output = std::io::BufReader::new(child.stdout.take().expect("piped"));
     let mut line = String::new();
     std::io::BufRead::read_line(&mut output, &mut line).expect("a row");

@@ -17,7 +17,8 @@ fn renewed(name: &str, keys: &str, budget: &str, exit: SimExit) -> (bool, Scenar
     let text = format!(r#"{{"schema": "quorate-scenario/2", "note": "The story.", "duration": "1s", {keys}}}"#);
     std::fs::create_dir_all(file.parent().expect("a directory")).expect("writable");
     std::fs::write(&file, &text).expect("writable");
-    let output = tool("renew").arg(&file).args(["--budget", budget, "--out"]).arg(&dir).output().expect("the tool runs");
+    let output =
+        tool("renew").arg(&file).args(["--budget", budget, "--out"]).arg(&dir).output().expect("the tool runs");
     assert_eq!(output.status.code(), Some(exit as i32), "{output:?}");
     let now = std::fs::read_to_string(&file).expect("readable");
     std::fs::remove_dir_all(dir).expect("removable");
@@ -54,7 +55,7 @@ fn a_fault_that_misses_is_moved_and_the_story_stays() {
     let (has_changed, scenario) = renewed("missed", keys, "10m", SimExit::Clean);
     assert!(has_changed);
     assert_eq!((&*scenario.note, renew::flaw(&scenario)), ("The story.", None));
-    assert_eq!((scenario.spec.faults.explicit.len(), scenario.expect.reaches().len()), (1, 1));
+    assert_eq!((scenario.spec.faults.explicit.len(), scenario.expect.reaches.len()), (1, 1));
 }
 
 #[cfg(feature = "mutants")]
@@ -64,7 +65,7 @@ fn only_a_generated_file_is_replaced_by_another_run() {
     let keys = r#""topology": {"clients": 0}, "workload": false, "expect": {"mutants": {"K01": ["Z13"]}}"#;
     assert!(!renewed("story", keys, "1s", SimExit::Unexpected).0);
     let (_, scenario) = renewed("mutants/K01-ack-waits-for-fsync", keys, "10s", SimExit::Clean);
-    assert!(scenario.note.contains("Planted bug K01") && scenario.expect.planted_bugs().eq(["K01"]));
+    assert!(scenario.note.contains("Planted bug K01") && scenario.expect.mutants.keys().eq(["K01"]));
     assert_eq!(renew::flaw(&scenario), None);
 }
 

@@ -69,7 +69,7 @@ fn all() {
 #[test]
 fn every_file_names_its_case_or_its_planted_bug() {
     for (name, Scenario { expect, .. }) in scenarios().iter().filter(|(name, _)| !name.starts_with("examples/")) {
-        let is_named = !expect.reaches().is_empty() || expect.planted_bugs().next().is_some();
+        let is_named = !expect.reaches.is_empty() || !expect.mutants.is_empty();
         assert!(is_named, "{name}: add expect.reaches or expect.mutants");
     }
 }
@@ -77,8 +77,8 @@ fn every_file_names_its_case_or_its_planted_bug() {
 /// A case that no file reaches may be one that nothing can.
 #[test]
 fn every_case_has_a_file() {
-    let named: BTreeSet<String> = scenarios().iter().flat_map(|(_, s)| s.expect.reaches().to_vec()).collect();
-    let unused: Vec<_> = quorate_sim::internal::cases().filter(|(case, _)| !named.contains(*case)).collect();
+    let named: BTreeSet<String> = scenarios().iter().flat_map(|(_, s)| s.expect.reaches.clone()).collect();
+    let unused: Vec<_> = quorate_sim::check::cases().filter(|(case, _)| !named.contains(*case)).collect();
     assert!(unused.is_empty(), "no file names {unused:?}");
 }
 
@@ -98,7 +98,7 @@ fn every_planted_bug_has_a_file_that_the_table_names() {
         (scenarios(), std::fs::read_to_string(root().join("../sim/MUTANTS.md")).expect("readable"));
     for row in catalogue::rows().filter(|row| row.is_planted()) {
         let advice = format!("{}: run `cargo tools-planted renew`", row.id);
-        let files = scenarios.iter().filter(|(_, scenario)| scenario.expect.planted_bugs().any(|id| id == row.id));
+        let files = scenarios.iter().filter(|(_, scenario)| scenario.expect.mutants.contains_key(&row.id));
         let files: Vec<&str> = files.map(|(name, _)| &**name).collect();
         assert!(!files.is_empty(), "no file for {advice}");
         assert!(row.rare.as_deref().is_none_or(|file| files.contains(&file)), "{}: not {:?}", row.id, row.rare);
