@@ -92,18 +92,8 @@ const FILES_RESERVED: usize = 128 + http::CONNECTIONS_MAX;
 ///
 /// Only the HTTP ports are bound before the server runs. The error may contain a [`http::BindError`].
 pub fn build(config: ServerConfig, servers: usize, listener: Option<EventListener>) -> io::Result<Member> {
-    build_killable(config, servers, listener, Arc::default())
-}
-
-/// Like [`build`], but the server can be killed by setting `killed` ([`ServerHost::mortal`]).
-pub fn build_killable(
-    config: ServerConfig,
-    servers: usize,
-    listener: Option<EventListener>,
-    killed: Arc<AtomicBool>,
-) -> io::Result<Member> {
     let settings = settings(&config, servers);
-    assemble(config, settings, listener, killed, None, identity, identity).map(Member)
+    assemble(config, settings, listener, Arc::default(), None, identity, identity).map(Member)
 }
 
 /// Builds the only server of this process, and notifies `readiness` of each port that it binds.

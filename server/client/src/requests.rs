@@ -320,7 +320,7 @@ impl Client {
 
     /// Creates and deletes the znode `path` `times` times in one transaction, which raises its parent's sequence
     /// counter by that amount.
-    pub fn count_up(&self, path: &str, times: usize) -> Result<()> {
+    pub(crate) fn count_up(&self, path: &str, times: usize) -> Result<()> {
         let path = self.server_path(path)?;
         let own = || Some(path.as_str().into());
         let make = || Write::Create { data: None, acl: &[], mode: CreateMode::default() }.request(own());
@@ -336,7 +336,7 @@ impl Client {
     }
 
     /// Lists the children of each path with pipelined requests. `take` receives the results in the order of the paths.
-    pub fn children_of_each<'a>(
+    pub(crate) fn children_of_each<'a>(
         &self,
         paths: impl IntoIterator<Item = &'a str>,
         watch: bool,

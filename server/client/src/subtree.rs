@@ -140,7 +140,7 @@ impl Node {
     }
 
     /// Fails if the server refused to list the children of this znode.
-    pub fn check_listed(&self) -> Outcome {
+    pub(crate) fn check_listed(&self) -> Outcome {
         self.refused.map_or(Ok(()), |code| Err(Error::Refused(code)).at(&self.path))
     }
 }

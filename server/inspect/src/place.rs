@@ -48,7 +48,7 @@ fn refuse(path: &Path, why: Option<&str>) -> Result<(), String> {
 }
 
 /// Refuses a directory that does not exist, if its name was probably meant to be remote or to be expanded.
-pub fn check_new(path: &Path) -> Result<(), String> {
+pub(crate) fn check_new(path: &Path) -> Result<(), String> {
     refuse(path, mistake(&path.to_string_lossy()))
 }
 

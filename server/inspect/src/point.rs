@@ -79,7 +79,7 @@ pub fn state_at(path: &Path, log_dir: Option<&Path>, point: Point) -> Result<Sta
 }
 
 /// Returns the transaction that `point` stands for in the same sources, or `None` for the last one.
-pub fn zxid_at(path: &Path, log_dir: Option<&Path>, point: Point) -> Result<Option<Zxid>, Refusal> {
+pub(crate) fn zxid_at(path: &Path, log_dir: Option<&Path>, point: Point) -> Result<Option<Zxid>, Refusal> {
     match point {
         Point::Latest => Ok(None),
         Point::Zxid(zxid) => Ok(Some(zxid)),

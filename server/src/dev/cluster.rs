@@ -240,11 +240,11 @@ fn apply_partitions(slots: &[ServerSlot]) {
 
 /// A handle for stopping, starting and partitioning the servers of a dev cluster.
 #[derive(Clone, Debug)]
-pub struct ClusterControl(Arc<Shared>);
+pub(crate) struct ClusterControl(Arc<Shared>);
 
 impl ClusterControl {
     /// Asks all servers to shut down.
-    pub fn stop(&self) {
+    pub(crate) fn stop(&self) {
         let slots = self.0.slots();
         self.0.stopping.store(true, Ordering::SeqCst);
         slots.iter().filter_map(|p| p.remote.as_ref()).for_each(|r| r.send(AdminCommand::Shutdown));
@@ -253,12 +253,12 @@ impl ClusterControl {
     /// Shuts down one server until [`ClusterControl::start_one`] is called. Returns `false` if no running server has
     /// this id.
     #[must_use]
-    pub fn stop_one(&self, sid: Sid) -> bool {
+    pub(crate) fn stop_one(&self, sid: Sid) -> bool {
         self.end_one(sid, false)
     }
     /// Kills one server without a graceful shutdown, like `kill -9`. Returns `false` if no running server has this id.
     #[must_use]
-    pub fn kill_one(&self, sid: Sid) -> bool {
+    pub(crate) fn kill_one(&self, sid: Sid) -> bool {
         self.end_one(sid, true)
     }
     fn end_one(&self, sid: Sid, is_kill: bool) -> bool {
@@ -275,10 +275,6 @@ impl ClusterControl {
         true
     }
     /// Partitions two servers from each other. Returns `false` unless the ids name two different ensemble members.
-    #[must_use]
-    pub fn cut(&self, one: Sid, other: Sid) -> bool {
-        self.separate(one, other, Separation::Cut)
-    }
     pub(super) fn separate(&self, one: Sid, other: Sid, kind: Separation) -> bool {
         let mut slots = self.0.slots();
         let is_there = |sid| slots.iter().any(|p| p.sid == sid && !p.addresses.is_empty());
@@ -292,14 +288,14 @@ impl ClusterControl {
         true
     }
     /// Removes all partitions.
-    pub fn heal(&self) {
+    pub(crate) fn heal(&self) {
         let mut slots = self.0.slots();
         slots.iter_mut().for_each(|p| (p.cut, p.silent) = Default::default());
         apply_partitions(&slots);
     }
     /// Restarts a stopped or killed server. Returns `false` if no stopped server has this id.
     #[must_use]
-    pub fn start_one(&self, sid: Sid) -> bool {
+    pub(crate) fn start_one(&self, sid: Sid) -> bool {
         let mut slots = self.0.slots();
         let Some(slot) = slots.iter_mut().find(|p| p.sid == sid && p.stopped) else { return false };
         slot.stopped = false;
@@ -450,7 +446,7 @@ enum ClusterEvent {
 
 /// A dev cluster: all servers that run in this process.
 #[derive(Debug)]
-pub struct DevCluster {
+pub(crate) struct DevCluster {
     shared: Arc<Shared>,
     events: Receiver<ClusterEvent>,
     threads: Vec<JoinHandle<()>>,
@@ -458,7 +454,7 @@ pub struct DevCluster {
 
 impl DevCluster {
     /// Starts a thread for each configuration.
-    pub fn start(configs: Vec<ServerConfig>) -> io::Result<Self> {
+    pub(crate) fn start(configs: Vec<ServerConfig>) -> io::Result<Self> {
         let (sender, events) = channel();
         let journal = Arc::new(Journal::default());
         let ensembles = configs.iter().filter_map(|config| config.peer.ensemble.as_deref());
@@ -482,14 +478,14 @@ impl DevCluster {
 
     /// Returns a handle for controlling the servers from other threads.
     #[must_use]
-    pub fn stopper(&self) -> ClusterControl {
+    pub(crate) fn stopper(&self) -> ClusterControl {
         ClusterControl(self.shared.clone())
     }
 
     /// Waits until all servers have exited, and returns the exit code of the first one that failed. If one server
     /// fails, all are stopped. Calls `ready` when the cluster can serve clients for the first time.
     #[must_use]
-    pub fn wait(mut self, mut ready: impl FnMut()) -> Exit {
+    pub(crate) fn wait(mut self, mut ready: impl FnMut()) -> Exit {
         let (mut exit, mut left, mut was_ready) = (Exit::Clean, self.threads.len(), false);
         let mut until: Option<Instant> = None;
         while left > 0 {

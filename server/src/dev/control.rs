@@ -35,10 +35,6 @@ const REFUSED: char = '-';
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Starts a thread that runs the commands on standard input. The servers keep running when the input ends.
-pub fn read_stdin(servers: ClusterControl) -> io::Result<()> {
-    read_commands(servers, false)
-}
-
 pub(super) fn read_commands(servers: ClusterControl, as_json: bool) -> io::Result<()> {
     std::thread::Builder::new().name("typed".into()).spawn(move || {
         while wait_for_input() {
@@ -81,7 +77,7 @@ fn wait_for_input() -> bool {
 }
 
 /// Starts a thread that accepts commands from `quorate dev COMMAND` in other terminals.
-pub fn listen(dir: &Path, servers: ClusterControl) -> io::Result<()> {
+pub(crate) fn listen(dir: &Path, servers: ClusterControl) -> io::Result<()> {
     let path = dir.join(SOCKET);
     // An existing socket was left by a killed process, because this process holds the locks on the data directories.
     let _ = fs::remove_file(&path);
@@ -122,7 +118,7 @@ pub(super) fn is_running(dir: &Path) -> bool {
 
 /// Sends a command to the `quorate dev` that runs in this directory and returns its response. The inner error means
 /// that the command was rejected.
-pub fn send_command(dir: &Path, line: &str) -> io::Result<Result<String, String>> {
+pub(crate) fn send_command(dir: &Path, line: &str) -> io::Result<Result<String, String>> {
     let mut stream = UnixStream::connect(dir.join(SOCKET))?;
     stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
     writeln!(stream, "{line}")?;

@@ -66,7 +66,7 @@ pub(super) fn launch(options: &Dev) -> Result<Launched, Exit> {
             options.dir.display()
         );
     }
-    Ok(Launched { cluster, greeting: plan.greeting_with(&options.dir, &more), locks })
+    Ok(Launched { cluster, greeting: plan.greeting(&options.dir, &more), locks })
 }
 
 fn write_and_load(options: &Dev, plan: &Plan) -> Result<Vec<ServerConfig>, Exit> {

@@ -36,7 +36,6 @@ use cluster::is_settled;
 use launch::{Launched, cannot_start, launch};
 use status::Status;
 
-use plan::Plan;
 pub use target::choose_ensemble;
 
 /// The variable that tells a command of a dev cluster the connect string.

@@ -68,7 +68,7 @@ const DEFAULTS: [(&str, &str); 8] = [
 
 /// One server of the ensemble.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Member {
+pub(crate) struct Member {
     /// The server id.
     pub sid: i64,
     /// The port for client connections.
@@ -96,14 +96,14 @@ impl Member {
 
     /// Returns the path of the server's `zoo.cfg`.
     #[must_use]
-    pub fn config_file(&self) -> PathBuf {
+    pub(crate) fn config_file(&self) -> PathBuf {
         self.dir.join("zoo.cfg")
     }
 }
 
 /// The ports and directories of a dev cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Plan {
+pub(crate) struct Plan {
     /// The servers, in ascending order of id.
     pub members: Vec<Member>,
     /// The keys and values of extra lines for every `zoo.cfg`.
@@ -113,7 +113,7 @@ pub struct Plan {
 impl Plan {
     /// Chooses the ports. Client ports are as requested, and the quorum, election and admin ports are the next free
     /// ones after them.
-    pub fn new(options: &Dev) -> Result<Self, String> {
+    pub(crate) fn new(options: &Dev) -> Result<Self, String> {
         let count = options.servers + options.observers;
         let stored = stored_ensemble(&options.dir).filter(is_reconfigured).unwrap_or_default();
         let stored = stored.members.iter().filter_map(|member| Member::stored(&options.dir, member));
@@ -188,13 +188,13 @@ impl Plan {
 
     /// Returns the connect string that lists the client addresses of all servers.
     #[must_use]
-    pub fn connect_string(&self) -> String {
+    pub(crate) fn connect_string(&self) -> String {
         let addresses: Vec<String> = self.members.iter().map(|m| format!("127.0.0.1:{}", m.client_port)).collect();
         addresses.join(",")
     }
 
     /// Writes `zoo.cfg` and `myid` of every server. Settings that the user has added or changed stay.
-    pub fn write(&self) -> io::Result<()> {
+    pub(crate) fn write(&self) -> io::Result<()> {
         let dir = self.members.first().and_then(|member| member.dir.parent());
         let stored = dir.and_then(stored_ensemble).filter(|stored| !is_reconfigured(stored));
         for member in &self.members {
@@ -247,14 +247,8 @@ impl Plan {
         text
     }
 
-    /// Returns the text that `quorate dev` prints once the cluster is ready.
-    #[must_use]
-    pub fn greeting(&self, dir: &Path) -> String {
-        self.greeting_with(dir, "")
-    }
-
-    /// Returns the greeting with further lines after those about the ports.
-    pub(super) fn greeting_with(&self, dir: &Path, more: &str) -> String {
+    /// Returns the text that `quorate dev` prints once the cluster is ready. `more` follows the lines about the ports.
+    pub(super) fn greeting(&self, dir: &Path, more: &str) -> String {
         let count = match self.members.len() {
             1 => "one server".to_owned(),
             n => format!("{n} servers"),
@@ -422,13 +416,13 @@ fn absolute(path: &Path) -> io::Result<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::{Cli, Command};
+    use crate::args::Command;
     use clap::Parser as _;
     use quorate_config::{Environment, load};
 
     fn options(servers: u16, client_port: u16) -> Dev {
         let dir = std::env::temp_dir().join(format!("quorate-dev-{}-{servers}", std::process::id()));
-        let Command::Dev(defaults) = Cli::parse_from(["quorate", "dev"]).command else { unreachable!() };
+        let Command::Dev(defaults) = Command::parse_from(["quorate", "dev"]) else { unreachable!() };
         Dev { servers, dir, client_port, ..defaults }
     }
 
@@ -453,7 +447,7 @@ mod tests {
             assert_eq!(config.client.unwrap().to_string(), format!("127.0.0.1:{}", member.client_port));
             assert!(config.warnings.is_empty(), "{:?}", config.warnings);
         }
-        let greeting = plan.greeting(&options.dir);
+        let greeting = plan.greeting(&options.dir, "");
         assert!(greeting.contains(&plan.connect_string()));
         // Every port is near the requested one and appears in the greeting.
         for port in plan.members.iter().flat_map(|m| [m.client_port, m.quorum_port, m.election_port, m.admin_port]) {

@@ -16,7 +16,7 @@ const EXAMPLE: &str = include_str!("example.jsonc");
 
 /// Runs `quorate sim new`.
 #[must_use]
-pub fn new(options: &New) -> SimExit {
+pub(crate) fn new(options: &New) -> SimExit {
     let Some(file) = options.file.as_ref().filter(|file| file.as_os_str() != "-") else {
         print(EXAMPLE);
         return SimExit::Clean;
@@ -37,14 +37,14 @@ pub fn new(options: &New) -> SimExit {
 
 /// Runs `quorate sim schema`.
 #[must_use]
-pub fn schema() -> SimExit {
+pub(crate) fn schema() -> SimExit {
     print(&scenario::json_schema());
     SimExit::Clean
 }
 
 /// Runs `quorate sim convert`.
 #[must_use]
-pub fn convert(options: &Convert) -> SimExit {
+pub(crate) fn convert(options: &Convert) -> SimExit {
     if options.files.len() > 1 && !options.in_place {
         return usage("several files can be converted only with --in-place");
     }

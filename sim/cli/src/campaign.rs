@@ -23,7 +23,7 @@ pub use service::{OUTAGE_BOUNDS_MS, Service};
 pub(crate) use text::fault_label;
 
 /// The schema version of the summary's JSON. Increment it for any change that could break a reader.
-pub const SCHEMA: u32 = 2;
+pub(crate) const SCHEMA: u32 = 2;
 
 /// The number of commits that a run needs to count as productive.
 const MIN_COMMITS: u64 = 5;
@@ -312,7 +312,7 @@ impl Summary {
     }
 
     /// Checks that the counters are consistent with each other. An error names the invalid field and gives the reason.
-    pub fn consistent(&self) -> Result<(), (&'static str, String)> {
+    pub(crate) fn consistent(&self) -> Result<(), (&'static str, String)> {
         if let Some(shard) = self.shard.filter(|s| s.index >= s.of) {
             return Err(("shard.index", format!("index {} is out of range for {} shards", shard.index, shard.of)));
         }

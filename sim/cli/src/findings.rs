@@ -17,7 +17,7 @@ const MIN_RATE_SAMPLE: u64 = 400;
 
 /// Returns the path of the scenario file for a failing seed.
 #[must_use]
-pub fn file_of(out: &Path, seed: u64, mutant: Option<&str>) -> PathBuf {
+pub(crate) fn file_of(out: &Path, seed: u64, mutant: Option<&str>) -> PathBuf {
     out.join(match mutant {
         Some(id) => format!("quorate-{id}-seed-{seed}.json"),
         None => format!("quorate-seed-{seed}.json"),

@@ -389,7 +389,7 @@ impl Minimised {
 
 /// Returns the path of the minimised version of a scenario file: `NAME-min.json` in the same directory.
 #[must_use]
-pub fn minimised_path(file: &Path) -> PathBuf {
+pub(crate) fn minimised_path(file: &Path) -> PathBuf {
     file.with_file_name(format!("{}-min.json", name_of(file)))
 }
 

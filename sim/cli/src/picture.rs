@@ -41,7 +41,7 @@ struct Lane {
 
 /// The metadata shown above the diagram, including what a reader needs to reproduce the run.
 #[derive(Debug, Serialize)]
-pub struct DiagramInfo {
+pub(crate) struct DiagramInfo {
     title: String,
     version: &'static str,
     verdict: String,
@@ -72,7 +72,7 @@ pub struct DiagramInfo {
 impl DiagramInfo {
     /// Describes a simulated run. `file` is its scenario file, or `None` for a plain seed.
     #[must_use]
-    pub fn of_run(name: &str, file: Option<&Path>, ran: &RunResult) -> Self {
+    pub(crate) fn of_run(name: &str, file: Option<&Path>, ran: &RunResult) -> Self {
         let spec = &ran.spec;
         let voters = (1..=spec.topology.voters).map(|n| Lane { name: format!("s{n}"), kind: "voter" });
         let last = spec.topology.voters;
@@ -143,7 +143,7 @@ impl DiagramInfo {
 
     /// Describes a recording made by `quorate serve --record`.
     #[must_use]
-    pub fn of_recording(file: &Path, replayed: &Replayed) -> Self {
+    pub(crate) fn of_recording(file: &Path, replayed: &Replayed) -> Self {
         let outside = LANES[1..].iter().map(|name| Lane { name: (*name).into(), kind: "outside" });
         let this = Lane { name: format!("s{}", replayed.sid), kind: "voter" };
         let writer = if replayed.same_build {
@@ -176,7 +176,7 @@ impl DiagramInfo {
 
 /// Returns the complete HTML page.
 #[must_use]
-pub fn page(about: &DiagramInfo, facts: &mut Picture) -> String {
+pub(crate) fn page(about: &DiagramInfo, facts: &mut Picture) -> String {
     // Escape the JSON so that no text in it can close the enclosing script element.
     let safe = |json: String| json.replace("</", "<\\/").replace("<!--", "<\\u0021--");
     let about_json = safe(serde_json::to_string(about).unwrap_or_default());
@@ -196,7 +196,7 @@ pub fn page(about: &DiagramInfo, facts: &mut Picture) -> String {
 
 /// Writes the page. On failure, prints an error and returns `false`.
 #[must_use]
-pub fn write(file: &Path, about: &DiagramInfo, facts: &mut Picture) -> bool {
+pub(crate) fn write(file: &Path, about: &DiagramInfo, facts: &mut Picture) -> bool {
     let made = file.parent().map_or(Ok(()), std::fs::create_dir_all);
     match made.and_then(|()| std::fs::write(file, page(about, facts))) {
         Ok(()) => true,

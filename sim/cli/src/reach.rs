@@ -12,14 +12,14 @@ type Hits = (u64, u64);
 
 /// The state coverage accumulated over the runs of a campaign.
 #[derive(Debug, Default)]
-pub struct Reach {
+pub(crate) struct Reach {
     runs: u64,
     tuples: BTreeMap<Tuple, Hits>,
 }
 
 impl Reach {
     /// Adds the states that one run reached.
-    pub fn add(&mut self, ran: &RunResult) {
+    pub(crate) fn add(&mut self, ran: &RunResult) {
         self.runs += 1;
         let Some(reached) = ran.outcome.as_ref().and_then(|o| o.reached.as_ref()) else { return };
         for tuple in reached.tuples() {
@@ -32,7 +32,7 @@ impl Reach {
     /// Returns a one-line summary that shows whether more runs are likely to reach new states. `from` is the first
     /// seed.
     #[must_use]
-    pub fn words(&self, from: u64) -> String {
+    pub(crate) fn words(&self, from: u64) -> String {
         let once = self.tuples.values().filter(|(hits, _)| *hits == 1).count();
         let late = self.tuples.values().filter(|(_, first)| *first >= from + self.runs / 2).count();
         format!(
@@ -43,7 +43,7 @@ impl Reach {
 
     /// Returns one line per state, rarest first, with the run count, lowest seed, role, phase, log, faults and event.
     #[must_use]
-    pub fn lines(&self) -> String {
+    pub(crate) fn lines(&self) -> String {
         let mut list: Vec<(Hits, Tuple)> = self.tuples.iter().map(|(tuple, hits)| (*hits, *tuple)).collect();
         list.sort_unstable_by_key(|((hits, _), tuple)| (*hits, *tuple));
         let mut text = String::new();

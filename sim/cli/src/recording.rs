@@ -1,4 +1,4 @@
 //! Replays a recording of a production server (`quorate serve --record`) and produces its diagram.
 
-pub mod lane;
-pub mod replay;
+pub(crate) mod lane;
+pub(crate) mod replay;

@@ -20,7 +20,7 @@ pub(crate) const CHECKED_OUTSIDE_FAULT_MODEL: [&str; 3] = ["U2", "U6", "U7"];
 pub(crate) const PARTLY_CHECKED: &str = "only U2, U6, U7, P1 and P7 were checked from then on";
 
 /// The verdict of a campaign's run that violated no invariant, but did not meet the expectations of its scenario file.
-pub const UNEXPECTED: &str = "unexpected";
+pub(crate) const UNEXPECTED: &str = "unexpected";
 
 thread_local! {
     static LAST_PANIC: RefCell<Option<String>> = const { RefCell::new(None) };

@@ -20,7 +20,6 @@ server.";
 
 /// The options of `quorate repair`.
 #[derive(Debug, Args)]
-#[non_exhaustive]
 pub struct Repair {
     /// The zoo.cfg or the dataDir of a stopped server, or a copy of a dataDir
     #[arg(value_name = "SOURCE", required = true)]

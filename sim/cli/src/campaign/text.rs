@@ -125,7 +125,7 @@ impl Summary {
 
     /// Returns a table of how often the model checked each operation: the successes first, then each error code.
     #[must_use]
-    pub fn operations_table(&self) -> String {
+    pub(crate) fn operations_table(&self) -> String {
         let mut out = format!("  {:<40} {:>10}  errors\n", "operation checked", "ok");
         for (name, counts) in &self.operations {
             let _ = write!(out, "  {name:<40} {:>10} ", counts.get(&0).copied().unwrap_or(0));

@@ -10,7 +10,7 @@ use quorate_recording::format::Call;
 use quorate_sim::report::{Kind, Origin, Picture, Reporter, SendOutcome, Wire};
 
 /// The lane names: the recorded server first, then its peers grouped by port.
-pub const LANES: [&str; 4] = ["this server", "elections", "leader, learners", "clients"];
+pub(crate) const LANES: [&str; 4] = ["this server", "elections", "leader, learners", "clients"];
 
 /// The spacing in the diagram between steps recorded in the same ms, in µs.
 const STEP_US: u64 = 20;
@@ -24,7 +24,7 @@ const fn lane_of(port: Port) -> u32 {
 }
 
 /// Converts the inputs and actions of a recorded server into diagram events.
-pub struct Lane<'p> {
+pub(crate) struct Lane<'p> {
     reporter: Option<Reporter<'p>>,
     wire: Wire,
     at: u64,
@@ -35,18 +35,18 @@ pub struct Lane<'p> {
 
 impl<'p> Lane<'p> {
     /// Creates a lane that writes to `picture`. With `None`, all events are discarded.
-    pub fn new(picture: Option<&'p mut Picture>) -> Self {
+    pub(crate) fn new(picture: Option<&'p mut Picture>) -> Self {
         let reporter = Reporter::new(None, false, 0, picture, LANES.len());
         Self { reporter, wire: Wire::new(LANES.len()), at: 0, disk: BTreeMap::new(), links: BTreeSet::new() }
     }
 
     /// Returns whether a diagram is being produced.
-    pub const fn is_seen(&self) -> bool {
+    pub(crate) const fn is_seen(&self) -> bool {
         self.reporter.is_some()
     }
 
     /// Adds the initial state and open links of a server whose recording starts while it is already running.
-    pub fn goes_on(&mut self, peer: &Peer) {
+    pub(crate) fn goes_on(&mut self, peer: &Peer) {
         self.note(Kind::Started, "is already running");
         for event in peer.standing() {
             if let Some(reporter) = &mut self.reporter {
@@ -82,7 +82,7 @@ impl<'p> Lane<'p> {
     }
 
     /// Adds an input that the server received `ms` milliseconds after the recording started.
-    pub fn call(&mut self, ms: i64, call: &Call<'_>) {
+    pub(crate) fn call(&mut self, ms: i64, call: &Call<'_>) {
         if self.reporter.is_none() {
             return;
         }
@@ -126,7 +126,7 @@ impl<'p> Lane<'p> {
     }
 
     /// Adds an action that the server emitted.
-    pub fn action(&mut self, action: &Action, out: &Outbox) {
+    pub(crate) fn action(&mut self, action: &Action, out: &Outbox) {
         let Some(reporter) = &mut self.reporter else { return };
         match action {
             Action::Event(event) => reporter.event(self.at, 0, event),

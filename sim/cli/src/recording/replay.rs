@@ -22,7 +22,7 @@ const MAX_ACTION_CHARS: usize = 160;
 
 /// The result of replaying a recording, as printed by `quorate sim replay --json`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct Replayed {
+pub(crate) struct Replayed {
     /// Always `replay`.
     pub kind: &'static str,
     /// `same`, `diverged`, `panic`, or `read` if the recording could be read but not replayed.
@@ -63,7 +63,7 @@ pub struct Replayed {
 
 /// Returns whether `bytes` are the contents of a recording.
 #[must_use]
-pub fn is_recording(bytes: &[u8]) -> bool {
+pub(crate) fn is_recording(bytes: &[u8]) -> bool {
     // Only the magic is checked, so a file truncated within its header still counts as a recording.
     bytes.starts_with(b"QUORATE-RECORD")
 }
@@ -72,7 +72,7 @@ pub fn is_recording(bytes: &[u8]) -> bool {
 ///
 /// `next` returns the name and contents of the part that starts after a given number of steps. `trace` receives one
 /// line per step and per action, and `picture` receives the diagram events.
-pub fn replay(
+pub(crate) fn replay(
     bytes: &[u8],
     next: impl Fn(u64) -> Option<(String, Vec<u8>)>,
     build: u64,
@@ -345,7 +345,7 @@ fn short(text: &str) -> String {
 impl Replayed {
     /// Returns the result as human-readable text.
     #[must_use]
-    pub fn words(&self, file: &Path) -> String {
+    pub(crate) fn words(&self, file: &Path) -> String {
         let mut out = format!("{}: server {}, ", file.display(), self.sid);
         let _ = match self.verdict {
             "same" => write!(out, "the same actions in {} steps, covering {} ms", self.steps, self.took_ms),

@@ -87,12 +87,6 @@ impl ClientPool {
         self.clients.len()
     }
 
-    /// Returns whether the pool has no clients.
-    #[must_use]
-    pub(crate) fn is_empty(&self) -> bool {
-        self.clients.is_empty()
-    }
-
     /// Connects client `n` and requests a session. `n` must be the next new index or that of a closed client.
     pub(crate) fn connect(&mut self, n: usize) -> io::Result<()> {
         if n == self.clients.len() {
