@@ -70,6 +70,12 @@ fn report(config: &ServerConfig, now: Millis) -> (String, Exit) {
             let _ = writeln!(out, "{site} at {}: {protocol}", port.bind);
         }
     }
+    if config.http.is_local_by_default {
+        out.push_str(
+            "the admin server listens only on 127.0.0.1, so backups, probes and consoles on other machines do not \
+             reach it; admin.serverAddress changes that\n",
+        );
+    }
     let _ = writeln!(out, "{}", quorate_config::settings::memory::describe(config));
     let (lines, members) = stored::describe(config);
     out.extend(lines.iter().map(|line| format!("{}\n", name(line))));
@@ -120,12 +126,9 @@ fn open_admin_port(config: &ServerConfig) -> Option<String> {
     let bind = &config.http.admin.as_ref().filter(|_| !config.http.need_certificate)?.bind;
     let is_loopback = |host: &str| host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
     let is_local = bind.host.as_deref().is_some_and(is_loopback);
-    let exposed = match (config.restricts_clients(), config.http.snapshots) {
+    let exposed = match (config.restricts_clients(), is_local) {
         (true, _) => "statistics, client addresses and the configuration",
-        (false, _) if is_local => return None,
-        (false, true) => {
-            "statistics, paths and the configuration, and download all znodes whatever their ACLs as long as the ACL of / is open"
-        }
+        (false, true) => return None,
         (false, false) => "statistics, paths and the configuration",
     };
     let bind_locally = if is_local { "" } else { "admin.serverAddress=127.0.0.1, " };

@@ -18,7 +18,7 @@ from typing import Any
 from . import wire
 from .ensemble import NO_HOLD, Ensemble, Server, four_letter, free_port
 from .harness import Context, check, equal, raises, test, until
-from .manual.hosts import released_binary
+from .reconfig.stage import digest
 from .subject import CClient, GoClient, JavaClient, Kazoo, Subject
 from .writer import Write, WriteLoop, await_writes, check_none_lost, connect
 
@@ -334,9 +334,10 @@ def released(context: Context) -> None:
 
 @test("failover.shed")
 def shed(context: Context) -> None:
-    """shed_connections closes the requested share of the connections, and needs credentials"""
+    """shed_connections closes the requested share of the connections, and needs an administrator"""
     port = free_port()
-    (server,) = context.serving(1, **admin_server(port)).servers
+    administrator = {"quorate.administrator": f"digest:{digest('USER:PASSWORD')}"}
+    (server,) = context.serving(1, **admin_server(port), **administrator).servers
     clients = [wire.Client(server.client_port) for _ in range(8)]
 
     def post(body: str, headers: dict[str, str]) -> int:
@@ -350,7 +351,7 @@ def shed(context: Context) -> None:
             return False
         return True
 
-    credentials = {"Authorization": "digest operator:secret"}
+    credentials = {"Authorization": "digest USER:PASSWORD"}
     equal(post('{"percentage": 100}', {}), 401, "the status without credentials")
     equal(post('{"percentage": 101}', credentials), 400, "the status for 101 %")
     (documented,) = re.findall(r"^    (curl .*)", MANUAL_PAGE.read_text(), re.MULTILINE)

@@ -27,7 +27,7 @@ async function plant(root, znodes) {
 }
 
 before(async () => {
-  ensemble = await Ensemble.start(3);
+  ensemble = await Ensemble.start(3, 'quorate.administrator=digest:ops:w4PIv8/Wzcq4qj4/MfEQ8pvUSS4=');
   await ensemble.cli('create', '/config', '');
   await ensemble.cli('create', '/odd', '');
   await ensemble.cli('create', '/ledgers', '');
@@ -563,6 +563,41 @@ describe('one server', () => {
   }));
 });
 
+/** Checks that the page claims nothing about the ensemble, and offers the other consoles of server 1. */
+async function knowsNothing(page) {
+  await page.locator('#verdict', { hasText: 'unknown' }).waitFor({ timeout: 9000 });
+  assert.doesNotMatch(await page.title() + await page.locator('body').innerText(), /healthy|\bYes\b/i);
+  await page.locator('#notice', { hasText: 'is not responding' }).waitFor();
+  const links = await page.locator('#notice a').evaluateAll((all) => all.map((a) => a.href));
+  assert.deepEqual(links, [2, 3].map((sid) => `http://127.0.0.1:${ensemble.of(sid).admin}/console/`));
+}
+
+describe('an outdated status is not shown, and the page recovers by itself,', () => {
+  for (const hash of ['#/ensemble', '#/sessions']) {
+    it(`on ${hash} when its server and another hang`, () => on(1, hash, async (page) => {
+      const signal = (name) => [1, 2].forEach((sid) => ensemble.of(sid).process.kill(name));
+      const healthy = page.locator('#verdict', { hasText: /healthy/i });
+      await healthy.waitFor();
+      signal('SIGSTOP');
+      try {
+        await knowsNothing(page);
+      } finally {
+        signal('SIGCONT');
+      }
+      await healthy.waitFor({ timeout: 60000 });
+      assert.ok(await page.locator('#notice').isHidden());
+    }));
+  }
+
+  it('when requests fail while the stream stays open', () => on(1, '#/ensemble', async (page) => {
+    await allIsWell(page);
+    await page.route('**/api/ensemble', (route) => route.fulfill({ status: 503, json: { error: 'the main thread is not responding' } }));
+    await knowsNothing(page);
+    await page.unroute('**/api/ensemble');
+    await allIsWell(page);
+  }));
+});
+
 it('the leader is killed while one looks, and then this server', async () => {
   const leader = await ensemble.leader();
   const other = [1, 2, 3].find((sid) => sid !== leader);
@@ -576,7 +611,7 @@ it('the leader is killed while one looks, and then this server', async () => {
     await page.locator('h1', { hasText: 'No quorum' }).waitFor();
     await ensemble.kill(other);
     await page.locator('#notice', { hasText: 'is not responding' }).waitFor();
-    assert.equal(await page.locator('.servers tr.click').count(), 3, 'what was known is still there');
+    assert.equal(await page.locator('.servers .may', { hasText: 'Unknown' }).count(), 3);
     [1, 2, 3].forEach((sid) => ensemble.run(sid));
     await allIsWell(page);
     assert.ok(await page.locator('#notice').isHidden());

@@ -68,7 +68,8 @@ impl ConfigBuilder<'_> {
         let join_list = self.join_list();
         self.limits();
         let mut logins = self.logins();
-        self.warnings.splice(0..0, std::mem::take(&mut self.unknown).warnings(&self.system_properties));
+        let unknown = std::mem::take(&mut self.unknown).report(&self.system_properties, &mut self.problems);
+        self.warnings.splice(0..0, unknown);
         self.existing_paths();
         let mut listed = self.ensemble();
         self.settings.peer.proposed = self.proposed().map(Configuration::new);
@@ -120,7 +121,7 @@ impl ConfigBuilder<'_> {
         if let (Some(keys), Some(me), true) = (&tls.servers, &me, self.starts_server)
             && self.settings.quorum_tls.host_names != Some(false)
         {
-            self.check_own_certificate(&keys.loaded().own, me);
+            self.check_own_certificate(&keys.loaded().accepting, me);
         }
         self.oracle(ensemble.as_ref());
         if ensemble.is_some() {
@@ -365,7 +366,7 @@ impl ConfigBuilder<'_> {
             Err(e) => return reject(format!("cannot be read: {e}")),
         };
         let text = encoding::decode(&bytes).text;
-        let line = text.lines().next().unwrap_or_default().trim();
+        let line = properties::trim(text.lines().next().unwrap_or_default());
         match line.parse::<i64>() {
             Ok(sid) if sid >= 0 => MyId::Is(Sid(sid)),
             // ZooKeeper's own tests write -1, its value for "no id", for a standalone server.

@@ -9,7 +9,7 @@ use quorate_tls::TlsSettings;
 use crate::properties::Entry;
 use crate::settings::Settings;
 use crate::system_properties::SystemProperties;
-use crate::{flags, krb5, properties, table};
+use crate::{flags, krb5, properties, table, unknown};
 
 struct Property {
     origin: String,
@@ -90,14 +90,20 @@ impl ClientSettings {
             let name = written.strip_prefix("zookeeper.").unwrap_or(written);
             if name == "client.secure" {
                 secure = value.eq_ignore_ascii_case("true");
-            } else if name.starts_with("ssl.")
-                && !name.starts_with("ssl.quorum.")
-                && let Some(key) = table::find(written)
-            {
-                key.apply(written, value, &mut settings).map_err(|what| format!("{origin}: {written}: {what}"))?;
+            } else if name.starts_with("ssl.") && !name.starts_with("ssl.quorum.") {
+                let problem = match table::find(written) {
+                    Some(key) => key.apply(written, value, &mut settings).err(),
+                    // A key without the prefix may be meant for another program that reads this file.
+                    None => unknown::refusal(name).filter(|_| name != written),
+                };
+                problem.map_or(Ok(()), |what| Err(format!("{origin}: {written}: {what}")))?;
             }
         }
-        Ok(Self { secure, tls: settings.client_tls })
+        let mut tls = settings.client_tls;
+        if tls.client_key.location.is_some() {
+            tls.key = std::mem::take(&mut tls.client_key);
+        }
+        Ok(Self { secure, tls })
     }
 }
 
@@ -133,6 +139,10 @@ mod tests {
         std::fs::write(&path, "zookeeper.ssl.ocsp=true\n").unwrap();
         let refused = read_settings("", "", Some(&path)).unwrap_err();
         assert!(refused.contains(".properties:1: zookeeper.ssl.ocsp: "), "{refused}");
+        let own = "-Dzookeeper.ssl.keyStore.location=/k -Dzookeeper.ssl.client.keyStore.location=/c";
+        assert_eq!(read_settings("JVMFLAGS", own, None).unwrap().tls.key.location.as_deref(), Some(Path::new("/c")));
+        let misspelt = read_settings("JVMFLAGS", "-Dzookeeper.ssl.truststore.location=/a", None).unwrap_err();
+        assert!(misspelt.contains("did you mean ssl.trustStore.location?"), "{misspelt}");
         std::fs::remove_file(&path).unwrap();
     }
 }

@@ -29,7 +29,7 @@ pub(super) fn is_copy_of_log(file: &Path) -> bool {
 /// Returns the `version` entry of a dynamic configuration text.
 fn version_in(text: &[u8]) -> Option<i64> {
     let entries = properties::parse("", text).ok()?.entries;
-    members::hexadecimal(entries.iter().rfind(|entry| entry.key == "version")?.value.trim()).ok()
+    members::hexadecimal(&entries.iter().rfind(|entry| entry.key == "version")?.value).ok()
 }
 
 /// Writes the dynamic configuration files that belong to one `zoo.cfg`.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use quorate_net::Bind;
 
+use crate::administrators::Administrators;
 use crate::console::Console;
 pub use crate::settings::http::{HttpSettings, PROMETHEUS};
 use crate::{ServerConfig, properties, table};
@@ -28,6 +29,10 @@ pub struct HttpPort {
 pub struct Http {
     /// The port of the admin server, if it is enabled.
     pub admin: Option<HttpPort>,
+    /// Whether the admin server listens only on loopback because no key asks for more.
+    pub is_local_by_default: bool,
+    /// Who is an administrator besides the super user.
+    pub administrators: Administrators,
     /// The HTTP port for Prometheus metrics, if enabled.
     pub metrics: Option<HttpPort>,
     /// The HTTPS port for Prometheus metrics, if enabled.
@@ -38,9 +43,9 @@ pub struct Http {
     pub idle: Duration,
     /// Whether process metrics are exported (`metricsProvider.exportJvmInfo`).
     pub process: bool,
-    /// Whether authorised callers may download a snapshot (`admin.snapshot.enabled`).
+    /// Whether administrators may download a snapshot (`admin.snapshot.enabled`).
     pub snapshots: bool,
-    /// Whether the super user may restore a snapshot (`admin.restore.enabled`).
+    /// Whether administrators may restore a snapshot (`admin.restore.enabled`).
     pub restore: bool,
     /// The minimum time between two snapshot commands (`admin.rateLimiterIntervalInMS`).
     pub snapshot_interval: Duration,
@@ -69,8 +74,11 @@ impl HttpSettings {
         let ports = [self.metrics_port, self.secure_metrics_port];
         let exports = self.exporter.unwrap_or(ports != [None; 2]);
         let metrics = exports && (self.metrics_port.is_some() || self.secure_metrics_port.is_none());
+        let host = if self.is_requested { self.host } else { Some("127.0.0.1".to_owned()) };
         Http {
-            admin: admin.then(|| port(self.host, self.port, 8080)),
+            admin: admin.then(|| port(host, self.port, 8080)),
+            is_local_by_default: admin && !self.is_requested,
+            administrators: self.administrators,
             metrics: metrics.then(|| port(self.metrics_host.clone(), self.metrics_port, 7000)),
             secure_metrics: self
                 .secure_metrics_port
@@ -120,7 +128,7 @@ pub fn without_secrets(text: &str) -> String {
     let mut out = Vec::new();
     let mut lines = properties::natural_lines(text);
     while let Some(line) = lines.next() {
-        let mut logical = line.trim_start().to_owned();
+        let mut logical = line.trim_start_matches(properties::is_blank).to_owned();
         if logical.starts_with(['#', '!']) {
             continue;
         }
@@ -128,7 +136,7 @@ pub fn without_secrets(text: &str) -> String {
         while raw.last().is_some_and(|last| properties::continues(last)) {
             logical.pop();
             let Some(next) = lines.next() else { break };
-            logical.push_str(next.trim_start());
+            logical.push_str(next.trim_start_matches(properties::is_blank));
             raw.push(next);
         }
         // Omit lines that cannot be parsed. A server does not start with such a file anyway.
@@ -167,7 +175,10 @@ mod tests {
     #[test]
     fn ports() {
         let http = HttpSettings::default().finish();
-        assert_eq!(http.admin, Some(HttpPort { bind: Bind { host: None, port: 8080 }, named: false }));
+        assert_eq!(
+            http.admin,
+            Some(HttpPort { bind: Bind { host: Some("127.0.0.1".into()), port: 8080 }, named: false })
+        );
         assert_eq!(http.metrics, None);
         let named = HttpSettings { metrics_port: Some(9), port: Some(0), ..HttpSettings::default() }.finish();
         assert!(named.metrics.is_some_and(|m| m.named && m.bind.port == 9) && named.admin.is_some_and(|a| a.named));

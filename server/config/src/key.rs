@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use crate::ServerConfig;
 use crate::settings::Settings;
+use crate::{ServerConfig, properties};
 
 /// The Java system property that corresponds to a key.
 ///
@@ -191,6 +191,14 @@ impl Key {
         let shown = if self.secret { "the value" } else { &format!("\"{value}\"") };
         let treated_as = |meaning: &dyn fmt::Display| Ok(Some(format!("{shown} is treated as {meaning}")));
         let default = format!("the default, {}", self.default);
+        if let Some(space) = properties::wide_space(value).filter(|_| value.trim() != value) {
+            let Rule::Text(set) = self.rule else {
+                // Falling back to the default, as for other malformed values, could turn a protection off unnoticed.
+                return Err(format!("{shown} has {space}; remove it"));
+            };
+            let warning = set(settings, value).map_err(|why| format!("{shown} has {space}: {why}"))?;
+            return Ok(warning.or(Some(format!("{shown} includes {space}; remove it if it is a mistake"))));
+        }
         match self.rule {
             Rule::Int { min, max, set } => match self.number(value) {
                 Some(n) if (min..=max).contains(&n) => set(settings, n),

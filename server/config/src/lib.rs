@@ -6,6 +6,7 @@
 //! The daemon and the command-line tools share this package, so it must not depend on them or on the simulator.
 
 pub mod admin_address;
+pub mod administrators;
 pub mod args;
 mod build;
 pub mod client;
@@ -42,6 +43,7 @@ pub mod stored;
 pub mod system_properties;
 pub mod table;
 pub mod tls;
+mod unknown;
 pub mod users;
 
 use std::collections::BTreeMap;
@@ -66,6 +68,7 @@ use self::problem::{ConfigError, Origin, Problem};
 use self::settings::Settings;
 use self::settings::memory::MemorySettings;
 use self::system_properties::SystemProperties;
+use self::unknown::UnknownSettings;
 
 /// The complete, validated configuration of one server.
 #[derive(Clone, Debug)]
@@ -286,41 +289,13 @@ impl<K: Ord, V> Latest<K, V> {
     }
 }
 
-/// Flags and keys that the table does not know. They have no effect unless a JAAS file refers to them.
-#[derive(Default)]
-struct UnknownSettings {
-    /// JVM flags without their values, grouped by the variable or line that holds them.
-    flags: Vec<(Origin, Vec<String>)>,
-    /// The system property of each unknown key, and the warning about it.
-    keys: Vec<(String, String)>,
-    /// The warnings about keys that resemble a known one.
-    suggestions: Vec<String>,
-}
-
-impl UnknownSettings {
-    /// Returns warnings for the flags and keys that no `${name}` in a JAAS file has used.
-    fn warnings(self, properties: &SystemProperties) -> Vec<String> {
-        let mut warnings = Vec::new();
-        for (origin, mut flags) in self.flags {
-            flags.retain(|flag| !flag.strip_prefix("-D").is_some_and(|name| properties.is_used(name)));
-            if !flags.is_empty() {
-                warnings.push(format!(
-                    "{origin}: JVM flags ignored because Quorate does not run on a JVM: {}",
-                    flags.join(" ")
-                ));
-            }
-        }
-        warnings.extend(self.keys.into_iter().filter(|(name, _)| !properties.is_used(name)).map(|(_, text)| text));
-        warnings
-    }
-}
-
 /// Collects assignments from all sources. The last assignment to a key wins.
 struct ConfigReader {
     /// Indexed by the name in the table and, if that is a pattern, by the name as written.
     assigned: Latest<(&'static str, String), Assignment>,
     members: Latest<String, MemberLine>,
     warnings: Vec<String>,
+    problems: Vec<Problem>,
     /// The values as ZooKeeper would decode them, for the keys where that differs.
     in_java: BTreeMap<&'static str, String>,
     lacks_final_newline: bool,
@@ -339,6 +314,7 @@ impl ConfigReader {
             assigned: Latest::default(),
             members: Latest::default(),
             warnings: found.warnings,
+            problems: Vec::new(),
             in_java: BTreeMap::new(),
             lacks_final_newline: false,
             system_properties: SystemProperties::default(),
@@ -386,6 +362,18 @@ impl ConfigReader {
             );
             return;
         }
+        // ZooKeeper ignores such a line, while its author sees a setting. Either reading could lose data or protection.
+        let visible = entry.key.trim();
+        if visible != entry.key
+            && (table::find(visible).is_some()
+                || members::is_member_key(visible)
+                || canonical_spelling(visible).is_some())
+            && let Some(space) = properties::wide_space(&entry.key)
+        {
+            let what = format!("the key has {space}; remove that character to apply the line, or else the whole line");
+            self.problems.push(Problem::new(what).from(origin).key(visible));
+            return;
+        }
         if let Some(key) = canonical_spelling(&entry.key) {
             self.warn(
                 &origin,
@@ -415,14 +403,7 @@ impl ConfigReader {
         let property = written.strip_prefix("zookeeper.").unwrap_or(written);
         self.system_properties.set(&format!("zookeeper.{property}"), value);
         let Some(key) = table::find(written) else {
-            let mut what = format!(
-                "{written}: unknown key, ignored (ZooKeeper would set the system property zookeeper.{property})"
-            );
-            if let Some(name) = table::similar(property) {
-                what = format!("{what}; did you mean {name}?");
-                self.unknown.suggestions.push(format!("{origin}: {what}"));
-            }
-            self.unknown.keys.push((format!("zookeeper.{property}"), format!("{origin}: {what}")));
+            self.unknown.add_key(written, origin);
             return;
         };
         let instance = if key.name.ends_with('*') { written.trim_start_matches("zookeeper.") } else { "" };
@@ -459,7 +440,7 @@ impl ConfigReader {
             };
             properties.insert(name, if http::is_secret(&written) { http::REDACTED.to_owned() } else { value });
         }
-        let mut problems = Vec::new();
+        let mut problems = std::mem::take(&mut self.problems);
         for (name, problem) in invalid {
             match inactive::reason(name, &settings) {
                 Some(reason) => self.warnings.push(format!("{problem}; ignored because {reason}")),
@@ -470,7 +451,7 @@ impl ConfigReader {
             self.warnings.extend(unapplied.report(&settings, &values, self.starts_server.then_some(&mut problems)));
         }
         // A misspelt key may explain an error about a missing key, so the suggestions are reported with the errors.
-        let suggestions = std::mem::take(&mut self.unknown.suggestions);
+        let suggestions = self.unknown.suggestions();
         let input = build::ConfigBuilder {
             settings,
             members: self.members.into_values().collect(),

@@ -7,6 +7,7 @@ use quorate_core::config::{Ensemble, LineError, MAX_MEMBERS, Member, MemberKind}
 use quorate_core::ids::Sid;
 
 use crate::problem::{self, Origin, Problem};
+use crate::properties;
 
 /// The maximum size of an ensemble's configuration text in bytes. It must fit into an election notification.
 const MAX_TEXT_BYTES: usize = 500 << 10;
@@ -41,6 +42,9 @@ pub fn parse(lines: &[MemberLine], multi_address: bool) -> Result<Ensemble, Vec<
     let mut version = 0;
     for line in lines {
         let read = || -> Result<Parsed, String> {
+            if let Some(space) = properties::wide_space(&line.value) {
+                return Err(format!("the value has {space}; remove it"));
+            }
             if line.key == "version" {
                 return hexadecimal(&line.value).map(Parsed::Version);
             }

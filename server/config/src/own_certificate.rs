@@ -3,8 +3,7 @@
 use std::net::ToSocketAddrs as _;
 
 use quorate_core::config::Member;
-use quorate_tls::Certificate;
-use quorate_tls::internal::{Match, predict};
+use quorate_tls::{Certificate, Match, predict};
 
 use crate::build::ConfigBuilder;
 

@@ -1,6 +1,7 @@
 //! Handles non-ASCII paths. ZooKeeper reads each UTF-8 byte as a separate character, so its directory may have a
 //! different name than the one in the configuration file.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::build::ConfigBuilder;
@@ -23,21 +24,32 @@ impl ConfigBuilder<'_> {
     }
 
     fn existing(&mut self, key: &'static str, written: Option<String>, content: ContentScore) -> Option<String> {
-        let (Some(written), Some(in_java)) = (written.clone(), self.in_java.get(key)) else { return written };
+        let Some(written) = written.clone().filter(|path| !path.is_ascii()) else { return written };
+        let in_java = self.in_java.get(key).unwrap_or(&written);
         // Without a locale, Java replaces non-ASCII characters with `?` when it opens a file.
         let replaced = in_java.chars().map(|c| if c.is_ascii() { c } else { '?' }).collect();
-        let readings = [written.clone(), in_java.clone(), replaced];
+        // The path that its author sees counts too: a pasted no-break space must not hide existing data.
+        let mut readings = vec![written.clone(), in_java.clone(), replaced, written.trim().to_owned()];
+        let mut seen = BTreeSet::new();
+        readings.retain(|path| seen.insert(path.clone()));
         let most = readings.iter().map(|path| content(Path::new(path))).max().unwrap_or(0);
         let with: Vec<&String> = readings.iter().filter(|path| most > 0 && content(Path::new(path)) == most).collect();
         match with[..] {
             [] => Some(written),
             [one] => {
                 if *one != written {
-                    let what =
-                        format!("using {one}, which holds the data: ZooKeeper decodes the path {written} that way");
-                    self.warn(key, what);
+                    let why = match one == written.trim() {
+                        true => "the configured path differs from it by an invisible character".to_owned(),
+                        false => format!("ZooKeeper decodes the path {written} that way"),
+                    };
+                    self.warn(key, format!("using {one}, which holds the data: {why}"));
                 }
                 Some(one.clone())
+            }
+            [first, .., last] if last == written.trim() => {
+                let what = format!("both {first:?} and {last:?} contain data; move the unwanted one away");
+                self.problem(key, what);
+                Some(first.clone())
             }
             [first, second, ..] => {
                 let what = format!(

@@ -2,7 +2,7 @@
 
 use regex::Regex;
 
-use crate::krb5;
+use crate::{krb5, properties};
 
 /// Maps principals to SASL ids according to `kerberos.removeHostFromPrincipal`, `kerberos.removeRealmFromPrincipal` and
 /// `security.auth_to_local`.
@@ -38,13 +38,13 @@ impl Rules {
     /// Parses a sequence of `DEFAULT` and `RULE:[n:format](filter)s/from/to/g` rules, as ZooKeeper does.
     pub fn read(text: &str) -> Result<Self, String> {
         let mut rules = Vec::new();
-        let mut rest = text.trim();
+        let mut rest = properties::trim(text);
         while !rest.is_empty() {
             let error =
                 |what: &str| format!("expected DEFAULT or RULE:[n:format](filter)s/from/to/g at \"{rest}\": {what}");
             if let Some(tail) = rest.strip_prefix("DEFAULT") {
                 rules.push(Rule::Default);
-                rest = tail.trim_start();
+                rest = properties::trim(tail);
                 continue;
             }
             let body = rest.strip_prefix("RULE:[").ok_or_else(|| error("unknown kind of rule"))?;
@@ -70,7 +70,7 @@ impl Rules {
                 tail = all.unwrap_or(after);
             }
             rules.push(Rule::Rewrite { parts, format: format.to_owned(), filter, replace });
-            rest = tail.trim_start();
+            rest = properties::trim(tail);
         }
         Ok(Self(rules))
     }

@@ -71,7 +71,18 @@ pub fn parse(file: &str, bytes: &[u8]) -> Result<Properties, Vec<Problem>> {
     if problems.is_empty() { Ok(out) } else { Err(problems) }
 }
 
-fn is_blank(c: char) -> bool {
+/// Removes white space as Java's `String.trim` does: only characters up to U+0020.
+pub(crate) fn trim(text: &str) -> &str {
+    text.trim_matches(|c| c <= ' ')
+}
+
+/// Describes the first character that looks like a space but is none to Java, such as a no-break space.
+pub(crate) fn wide_space(text: &str) -> Option<String> {
+    let found = text.chars().find(|c| *c > ' ' && c.is_whitespace())?;
+    Some(format!("the invisible character U+{:04X}, which ZooKeeper does not treat as a space", u32::from(found)))
+}
+
+pub(super) fn is_blank(c: char) -> bool {
     matches!(c, ' ' | '\t' | '\u{c}')
 }
 
@@ -114,7 +125,7 @@ pub fn without_keys(text: &str, is_dropped: impl Fn(&str) -> bool) -> Vec<&str> 
 
 pub(super) fn split(line: &str) -> Result<(String, String), String> {
     let (key, value) = split_escaped(line);
-    Ok((unescape(key)?.trim().to_owned(), unescape(value)?.trim().to_owned()))
+    Ok((trim(&unescape(key)?).to_owned(), trim(&unescape(value)?).to_owned()))
 }
 
 fn split_escaped(line: &str) -> (&str, &str) {
@@ -212,6 +223,13 @@ mod tests {
         ];
         let got = pairs(text);
         assert_eq!(got.iter().map(|(k, v, l)| (k.as_str(), v.as_str(), *l)).collect::<Vec<_>>(), want);
+    }
+
+    #[test]
+    fn only_ascii_is_white_space() {
+        assert_eq!(one("\u{a0}a\u{3000}=\u{2003}1\u{a0} \u{1}"), ("\u{a0}a\u{3000}".into(), "\u{2003}1\u{a0}".into()));
+        // The second byte of this letter is a no-break space in Latin-1.
+        assert_eq!(parse("f", "a=voilà".as_bytes()).unwrap().entries[0].in_java.as_deref(), Some("voilÃ\u{a0}"));
     }
 
     #[test]

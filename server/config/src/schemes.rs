@@ -46,7 +46,7 @@ pub(super) fn digest_algorithm(s: &mut Settings, name: &str) -> Result<Option<St
 
 /// Splits a comma-separated list and drops empty items.
 pub(super) fn list(text: &str) -> Vec<String> {
-    text.split(',').map(str::trim).filter(|w| !w.is_empty()).map(str::to_owned).collect()
+    text.split(',').map(crate::properties::trim).filter(|w| !w.is_empty()).map(str::to_owned).collect()
 }
 
 impl ConfigBuilder<'_> {

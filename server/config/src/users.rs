@@ -21,10 +21,12 @@ pub fn parse(file: &str, bytes: &[u8]) -> Result<UserFile, Problem> {
     })?;
     let mut out = UserFile::default();
     for Entry { key, written, line, .. } in properties.entries {
-        if key.starts_with("//") || key.starts_with(';') {
+        // Unlike ZooKeeper's formats, this one ignores every kind of white space around a name or a password.
+        let key = key.trim();
+        if key.is_empty() && written.trim().is_empty() || key.starts_with("//") || key.starts_with(';') {
             continue;
         }
-        let user = quoted(&key).unwrap_or(&key);
+        let user = quoted(key).unwrap_or(key);
         let (password, warning) = password(&written);
         let password = properties::unescape(password).unwrap_or_default();
         let password = if quoted(written.trim_start()).is_some() { &password } else { password.trim() };

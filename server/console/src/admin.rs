@@ -1,6 +1,6 @@
 //! Admin actions: transferring leadership, taking a snapshot and closing a session (docs/console.md#rights).
 //!
-//! These actions require all permissions on the root znode, as ZooKeeper's `snapshot` command does.
+//! These actions need an administrator.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -10,7 +10,6 @@ use quorate_client::{Client, Settings};
 use quorate_core::config::MemberKind;
 use quorate_core::ids::{SessionId, Sid};
 use quorate_daemon::host::AdminAction;
-use quorate_daemon::http::controls_root;
 use serde_json::{Value, json};
 
 use crate::caller::Caller;
@@ -31,26 +30,14 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(4);
 /// closed.
 const CLOSE_ATTEMPTS: u32 = 3;
 
-/// Returns whether the caller may perform admin actions.
-pub(super) fn may_administer(view: &TreeView<'_>) -> bool {
-    controls_root(view.tree, view.ids, view.auth)
-}
-
 /// Runs `check` on the server's thread if the caller may perform admin actions, and fails otherwise.
 pub(super) fn authorize<T: Send + 'static>(
     shared: &Shared,
     caller: &Caller,
     check: impl FnOnce(&TreeView<'_>) -> ApiResult<T> + Send + 'static,
 ) -> ApiResult<T> {
-    shared.authorize_write(caller, move |view| {
-        if may_administer(view) {
-            return check(view);
-        }
-        Err(ApiError::new(
-            403,
-            "permission denied: this action requires the super user, or all permissions on the root znode",
-        ))
-    })
+    caller.check_administrator(&shared.config)?;
+    shared.authorize_write(caller, check)
 }
 
 /// Handles `POST lead?server=N`: transfers leadership to voter N without an election.

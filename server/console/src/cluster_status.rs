@@ -1,11 +1,12 @@
 //! The status of every member of the ensemble, as the console's page and the admin command `may_stop` show it.
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 use quorate_client::health;
 use quorate_client::health::cluster::{Cluster, Collector, MemberStatus, skew};
 use quorate_client::health::report::{NoStatus, ServerStatus};
-use quorate_config::admin_address::host_of;
+use quorate_config::admin_address::{admin_address, host_of};
 use quorate_core::config::{Ensemble, Member};
 use quorate_core::ids::{Millis, Sid};
 use quorate_daemon::http::format_response;
@@ -24,6 +25,8 @@ const EVENTS_MAX: usize = 200;
 #[derive(Clone, Debug)]
 pub(super) struct ClusterStatus {
     cluster: Cluster,
+    /// The admin servers of the other members, to which the page links when this server does not respond.
+    consoles: BTreeMap<Sid, String>,
     pub(super) taken: Instant,
 }
 
@@ -51,7 +54,9 @@ pub(super) fn collect(shared: &Shared) -> ApiResult<ClusterStatus> {
             collector.collect(ensemble)
         }
     };
-    Ok(ClusterStatus { cluster, taken: Instant::now() })
+    let others = ensemble.iter().flat_map(|ensemble| &ensemble.members).filter(|member| member.sid != sid);
+    let consoles = others.filter_map(|member| Some((member.sid, admin_address(&shared.config, member)?))).collect();
+    Ok(ClusterStatus { cluster, consoles, taken: Instant::now() })
 }
 
 impl ClusterStatus {
@@ -89,6 +94,7 @@ impl ClusterStatus {
                 "sid": row.sid.0,
                 "address": member.map(|m| host_of(&m.quorum)),
                 "client": member.and_then(|m| m.client.as_deref()),
+                "console": self.consoles.get(&row.sid),
                 "votes": row.votes(),
                 "role": row.role(),
                 "evidence": row.evidence.name(),

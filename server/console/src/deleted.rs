@@ -39,6 +39,7 @@ fn describe(deletion: &Deletion) -> Value {
 
 /// Handles `GET deleted`: lists the recently deleted children of a znode, newest first.
 pub(super) fn list(shared: &Shared, caller: &Caller, request: &Request) -> ApiResult {
+    caller.check_administrator(&shared.config)?;
     let path = path_of(request)?;
     let parent = path.clone();
     let applied = shared.view(caller, move |view| view.readable(&parent).map(|_| view.zxid()))?;

@@ -47,7 +47,7 @@ use std::time::{Duration, Instant};
 use quorate_client::health::report::{DiskUsage, ServerStatus};
 use quorate_config::ServerConfig;
 use quorate_core::ids::{Millis, Sid};
-use quorate_daemon::http::{ConnectionHandler, ConsoleHandler, QueryClient, QueryError, Stream};
+use quorate_daemon::http::{ConsoleHandler, QueryClient, QueryError};
 use quorate_daemon::memory::{Account, Budget, Reservation};
 use quorate_daemon::status::peer::PeerStatusProvider;
 use quorate_net::Remote;
@@ -63,7 +63,7 @@ use self::write::WriteSessions;
 
 /// The maximum number of HTTP connections on which the console handles a request or streams events. The rest are
 /// reserved for admin commands.
-pub const CONNECTIONS_MAX: usize = 64;
+const CONNECTIONS_MAX: usize = 64;
 /// How often the members are polled while a console page is open.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The maximum age of a cached cluster status that is used to answer a request.
@@ -245,18 +245,6 @@ impl Console {
     /// Returns the handler that serves the console's HTTP requests.
     pub fn handler(&self) -> Box<dyn ConsoleHandler> {
         Box::new(route::Routes(Arc::clone(&self.0)))
-    }
-}
-
-/// For programs that pass the console to `Listeners::beside`. The admin server then authorises and routes its requests,
-/// so it takes over no connection.
-impl ConnectionHandler for Console {
-    fn takes(&self, _: &str) -> bool {
-        false
-    }
-    fn take(&self, _: Stream, _: Vec<u8>) {}
-    fn console(&self) -> Option<Box<dyn ConsoleHandler>> {
-        Some(self.handler())
     }
 }
 

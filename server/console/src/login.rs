@@ -4,10 +4,10 @@ use quorate_config::console::Writes;
 use quorate_daemon::http::Access;
 use serde_json::json;
 
+use crate::Shared;
 use crate::caller::{Caller, Login};
 use crate::request::{Request, RequestExt as _};
 use crate::response::{ApiError, ApiResponse, ApiResult};
-use crate::{Shared, admin};
 
 /// The maximum size of a login request in bytes. The server keeps the credentials for as long as the token is valid.
 const LOGIN_MAX: usize = 32 << 10;
@@ -27,7 +27,7 @@ pub(super) fn about(shared: &Shared, caller: &Caller) -> ApiResult {
         "client_port": shared.query(|s| s.client_address()).unwrap_or_else(|_| config.client.clone()).map(|client| client.port),
         "user": caller.login.as_ref().map(|login| &login.name).or(caller.certificate.as_ref()),
         "super": caller.is_super(),
-        "operates": shared.view(caller, |view| Ok(admin::may_administer(view))).unwrap_or(false),
+        "operates": caller.is_administrator(config),
         "writes": writes,
         "records": config.record.is_some(),
         "must_log_in": denial.is_some(),

@@ -18,9 +18,6 @@ use crate::request::{Request, RequestBody};
 use crate::response::{ApiError, ApiResponse, ApiResult};
 use crate::{Shared, lock, write};
 
-/// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
-const LOG_TARGET: &str = "quorate_server::console::restore";
-
 /// Builds a response in the format of the other admin commands.
 fn command_response(fields: &Value, error: Option<&str>) -> ApiResponse {
     ApiResponse::new(crate::response::JSON, http::format_response("restore", fields, error).into_bytes())
@@ -41,7 +38,7 @@ pub(super) fn handle(
     match done {
         Ok((journal, warnings, zxid)) => {
             let Restored { created, changed, deleted, kept } = journal.sum();
-            info!(target: LOG_TARGET,
+            info!(
                 "restored over HTTP: {created} znodes created, {changed} changed, {deleted} deleted, up to zxid \
                  {zxid:#x}"
             );
@@ -52,7 +49,7 @@ pub(super) fn handle(
             command_response(&fields, None)
         }
         Err(fault) => {
-            warn!(target: LOG_TARGET, "restore over HTTP failed: {}", fault.error);
+            warn!("restore over HTTP failed: {}", fault.error);
             let counter =
                 if fault.status == 429 { Counter::RestoreRateLimitedCount } else { Counter::RestoreErrorCount };
             let _ = lock(&shared.querier).ask_and_do(AdminAction::Count(counter), |_| ());
@@ -95,8 +92,8 @@ fn restore_tree(client: &Client, tree: &DataTree) -> Outcome<(Journal, Vec<Strin
     let mut plan = Plan::new(client, &goal)?;
     plan.check(client)?;
     let warnings = std::mem::take(&mut plan.warnings);
-    warnings.iter().for_each(|warning| warn!(target: LOG_TARGET, "restore over HTTP: {warning}"));
-    let notify = |line: &str| info!(target: LOG_TARGET, "restore over HTTP: {line}");
+    warnings.iter().for_each(|warning| warn!("restore over HTTP: {warning}"));
+    let notify = |line: &str| info!("restore over HTTP: {line}");
     let (journal, applied) = apply(client, &goal, plan, &notify, &mut Ok);
     applied.map(|()| (journal, warnings))
 }

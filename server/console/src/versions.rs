@@ -16,6 +16,7 @@ use crate::{Shared, lock};
 const LIMITS: Limits = Limits { count: 20, bytes: 16 << 20, timeout: Duration::from_secs(4) };
 
 fn find(shared: &Shared, caller: &Caller, path: &str) -> ApiResult<Vec<Version>> {
+    caller.check_administrator(&shared.config)?;
     let wanted = path.to_owned();
     let applied = shared.view(caller, move |view| view.readable(&wanted).map(|_| view.zxid()))?;
     let _collecting = lock(&shared.collecting_versions);

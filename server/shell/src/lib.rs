@@ -207,7 +207,7 @@ impl Shell {
         if words::split(line).is_empty() {
             return;
         }
-        self.history.push(line.trim().to_owned());
+        self.history.push(line.trim_ascii().to_owned());
         let done = self.run_line(line);
         // `quit` keeps the exit code of the previous command.
         if !self.is_quitting {

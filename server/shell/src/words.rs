@@ -21,7 +21,12 @@ pub(super) const fn valued(name: &'static str, about: &'static str) -> Flag {
     Flag { name, has_value: true, about }
 }
 
-/// Splits a line at whitespace. Quoted text is one word, and an unmatched quotation mark is dropped.
+/// Whether a character separates words. As in Java's `\s`, a no-break or ideographic space is part of a value.
+const fn is_space(c: char) -> bool {
+    matches!(c, ' ' | '\t'..='\r')
+}
+
+/// Splits a line at white space. Quoted text is one word, and an unmatched quotation mark is dropped.
 pub(super) fn split(line: &str) -> Vec<String> {
     split_checked(line).0
 }
@@ -29,25 +34,25 @@ pub(super) fn split(line: &str) -> Vec<String> {
 /// Like [`split`], and reports quoting that probably does not yield the words that the user meant.
 pub(super) fn split_checked(line: &str) -> (Vec<String>, Option<&'static str>) {
     let (mut words, mut mistake) = (Vec::new(), None);
-    let mut rest = line.trim_start();
+    let mut rest = line.trim_start_matches(is_space);
     while let Some(first) = rest.chars().next() {
         let end = if matches!(first, '"' | '\'') {
             let Some(len) = rest[1..].find(first) else {
                 mistake = Some("a quotation mark is not closed");
-                rest = rest[1..].trim_start();
+                rest = rest[1..].trim_start_matches(is_space);
                 continue;
             };
             words.push(rest[1..=len].to_owned());
-            if rest[len + 2..].starts_with(|c: char| !c.is_whitespace()) {
+            if rest[len + 2..].starts_with(|c| !is_space(c)) {
                 mistake = Some("text follows a closing quotation mark without a space");
             }
             len + 2
         } else {
-            let end = rest.find(char::is_whitespace).unwrap_or(rest.len());
+            let end = rest.find(is_space).unwrap_or(rest.len());
             words.push(rest[..end].to_owned());
             end
         };
-        rest = rest[end..].trim_start();
+        rest = rest[end..].trim_start_matches(is_space);
     }
     (words, mistake)
 }
@@ -61,7 +66,7 @@ pub(super) fn last_word(line: &str) -> (usize, String) {
             open = None;
         } else if at == start && matches!(c, '"' | '\'') {
             open = Some(c);
-        } else if open.is_none() && c.is_whitespace() {
+        } else if open.is_none() && is_space(c) {
             start = at + c.len_utf8();
             word.clear();
         } else {
@@ -74,7 +79,7 @@ pub(super) fn last_word(line: &str) -> (usize, String) {
 /// Quotes a path if necessary, so that it is read as one word. Returns `None` if it has a space and both kinds of
 /// quotation marks.
 pub(super) fn quote(path: &str) -> Option<String> {
-    if !path.contains(char::is_whitespace) {
+    if !path.contains(is_space) {
         return Some(path.to_owned());
     }
     ['"', '\''].into_iter().find(|mark| !path.contains(*mark)).map(|mark| format!("{mark}{path}{mark}"))
@@ -178,6 +183,9 @@ mod tests {
         assert_eq!(words("create /a \"it's\"b c\"d"), ["create", "/a", "it's", "b", "c\"d"]);
         assert_eq!(words("get '/a b"), ["get", "/a", "b"]);
         assert!(words(" \t").is_empty());
+        for value in ["山田\u{3000}太郎", "10\u{202f}000", "\u{3000}本文", "v1\u{a0}", "a\u{85}b"] {
+            assert_eq!(words(&format!("set\u{b}/a {value}\r")), ["set", "/a", value]);
+        }
     }
 
     #[test]
@@ -190,7 +198,7 @@ mod tests {
         assert_eq!(quote("/' \""), None);
         assert_eq!(last_word("ls '/a b"), (3, "/a b".to_owned()));
         assert_eq!(last_word("ls \"/a b\"/c"), (3, "/a b/c".to_owned()));
-        assert_eq!(last_word("set\u{a0}/a "), (8, String::new()));
+        assert_eq!(last_word("get /a\u{a0}b"), (4, "/a\u{a0}b".to_owned()));
     }
 
     #[test]

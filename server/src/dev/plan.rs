@@ -55,7 +55,7 @@ const MANAGED: [&str; 7] = [
     "dynamicConfigFile",
 ];
 /// The settings of a new server. The user can change them.
-const DEFAULTS: [(&str, &str); 8] = [
+const DEFAULTS: [(&str, &str); 9] = [
     ("tickTime", "2000"),
     ("initLimit", "10"),
     ("syncLimit", "5"),
@@ -64,6 +64,8 @@ const DEFAULTS: [(&str, &str); 8] = [
     ("extendedTypesEnabled", "true"),
     ("snapCount", "100000"),
     ("autopurge.purgeInterval", "1"),
+    // Backups, `quorate changes` and the console then need no password on a developer's machine.
+    ("quorate.administrator.dev", "ip:127.0.0.1"),
 ];
 
 /// One server of the ensemble.

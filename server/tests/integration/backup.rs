@@ -20,14 +20,16 @@ use quorate_core::tree::DataTree;
 use quorate_core::wire::records::{Acl, Id, perm};
 use serde_json::Value;
 
+use crate::http::console::OPS_ADMINISTERS;
 use crate::http::process::{Client, Server, get};
-use crate::support::requests::{delete, set, set_acl};
+use crate::support::requests::{delete, set};
 use crate::support::{Process, TempDir, assert_exit, output_text, quorate, requests, wait_until};
 
 /// Configures the super user with the password `secret`, and no rate limit of snapshots.
 const SETTINGS: &str = "DigestAuthenticationProvider.superDigest=super:lK75jTNcA+U9vtVEw5vB51mj/w4=\n\
     admin.rateLimiterIntervalInMS=1\n";
 const SUPER: &str = "super:secret";
+const BY_SUPER: &str = "Authorization: digest super:secret\r\n";
 
 fn standalone(dir: &Path, id: u16, lines: &str) -> Server {
     Server::ready(dir, id, &format!("{SETTINGS}{lines}"))
@@ -95,7 +97,7 @@ fn create_hidden(client: &mut Client, path: &str) {
 
 /// Leaves a stopped standalone server with only its newest snapshot, as a purge would after a new log was begun.
 fn restart_without_logs(mut server: Server, dir: &Path) -> Server {
-    let snapshot = crate::http::process::fetch(server.admin(), "/commands/snapshot", "Authorization: ip\r\n");
+    let snapshot = crate::http::process::fetch(server.admin(), "/commands/snapshot", BY_SUPER);
     assert_eq!(snapshot.0, 200);
     server.child.kill_and_wait();
     fs::remove_dir_all(dir.join("data1/quorate")).unwrap();
@@ -216,28 +218,16 @@ fn another_ensemble_and_a_restored_one_are_refused() {
 }
 
 #[test]
-fn a_backup_needs_the_permission_to_read_everything() {
+fn a_backup_needs_an_administrator() {
     let dir = TempDir::new("permissions");
-    let (server, destination) = (standalone(&dir, 1, ""), dir.file("backup"));
-    let anonymous = |destination: &str| {
-        let mut command = command([&server], &["backup", destination]);
-        command.env_remove("QUORATE_LOGIN");
-        command
-    };
-    let mut client = Client::connect(server.client);
-    assert!(anonymous(&destination).output().unwrap().status.success(), "nothing is protected yet");
-    create_hidden(&mut client, "/hidden");
-    assert_fails(anonymous(&dir.file("other")), 1, "ACLs hide");
-    assert!(!dir.join("other").exists());
-    // The log still has the value.
-    client.call(&delete("/hidden"));
-    assert_fails(anonymous(&destination), 1, "ACLs hide");
-    assert_eq!(verified_ranges(&destination)[0]["transactions"], 0);
-    assert_eq!(back_up(&server, &destination, &[])["transactions"], 2);
-
-    client.call(&set_acl("/", foreign_acl()));
-    assert_fails(anonymous(&destination), 1, "every permission");
-    assert_eq!(server.command("transactions?after=0").0, 401);
+    let (server, destination) = (standalone(&dir, 1, OPS_ADMINISTERS), dir.file("backup"));
+    create_hidden(&mut Client::connect(server.client), "/hidden");
+    let mut anonymous = command([&server], &["backup", &destination]);
+    anonymous.env_remove("QUORATE_LOGIN");
+    assert_fails(anonymous, 1, "the caller is ip:127.0.0.1, but this needs an administrator");
+    assert!(!dir.join("backup").exists());
+    back_up(&server, &destination, &["--login", "ops:secret"]);
+    assert!(has(&destination, "/hidden"));
     assert_fails(command([&server], &["backup", &destination, "--login", "super:wrong"]), 1, "check the password");
 }
 

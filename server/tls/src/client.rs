@@ -12,7 +12,7 @@ use rustls::{AlertDescription as Alert, CertificateError, ClientConfig, ClientCo
 use crate::identity::Identities;
 use crate::path::{Role, describe};
 use crate::revocation::Revocation;
-use crate::settings::{ClientAuth, PortGroup, TlsSettings, provider};
+use crate::settings::{ClientAuth, TlsSettings, provider};
 use crate::trust::Trust;
 use crate::{Certificate, StoreProblem, TlsConfigError};
 
@@ -52,11 +52,11 @@ impl ClientTls {
                 .to_owned(),
         })?;
         let trusted = settings.trust.read_trusted(location, false).map_err(error_for("trustStore.location"))?;
-        let trust = Trust::new(trusted, ClientAuth::None, Revocation::load(settings)?)
+        let trust = Trust::new(trusted, ClientAuth::None, Revocation::load(&settings.crl, Some(location))?)
             .map_err(error_for("trustStore.location"))?;
         let verifier: Arc<dyn ServerCertVerifier> = Arc::new(trust);
         let builder = ClientConfig::builder_with_provider(provider.clone())
-            .with_protocol_versions(&settings.protocol_versions(PortGroup::Servers))
+            .with_protocol_versions(&settings.protocol_versions())
             .map_err(|e| TlsConfigError { key: "ciphersuites", what: e.to_string() })?
             .dangerous()
             .with_custom_certificate_verifier(verifier);

@@ -17,7 +17,7 @@ use crate::signature::PublicKey;
 use crate::store::StoreSettings;
 
 /// The error message for a key store without a private key.
-pub(super) const NO_PRIVATE_KEY: &str = "the file contains no private key";
+const NO_PRIVATE_KEY: &str = "the file contains no private key";
 
 /// The usable entries of a key store. There is at least one.
 #[derive(Debug)]

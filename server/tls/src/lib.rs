@@ -42,6 +42,7 @@ pub use client::{ClientTls, TlsStream};
 pub use content::StoreProblem;
 use identity::Identities;
 use path::Role;
+pub use prediction::{Match, predict};
 pub use quorate_support::time_text::now_ms;
 use revocation::Revocation;
 pub use revocation::RevocationReport;
@@ -50,12 +51,6 @@ pub use store::{Secret, StoreSettings};
 use trust::Trust;
 pub use watch::watch;
 
-/// What Quorate's own packages need, and what is not offered to users.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::prediction::{Match, predict};
-}
-
 /// An error in a TLS setting or in the file that it names.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TlsConfigError {
@@ -63,20 +58,6 @@ pub struct TlsConfigError {
     pub key: &'static str,
     /// The error message, which names the file if there is one.
     pub what: String,
-}
-
-impl TlsConfigError {
-    /// Returns whether the error is that the key store contains no private key, judging by its message.
-    #[must_use]
-    pub fn is_missing_key(&self) -> bool {
-        self.what.contains(identity::NO_PRIVATE_KEY)
-    }
-
-    /// Returns whether the error concerns a password. It judges by the message; [`ClientTls::load`] has the cause.
-    #[must_use]
-    pub fn is_about_password(&self) -> bool {
-        self.what.contains("password")
-    }
 }
 
 /// The rules for hostname verification after a handshake.
@@ -106,22 +87,36 @@ pub struct Keys {
 pub struct LoadedStores {
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
-    trust: Arc<Trust>,
-    identities: Arc<Identities>,
-    /// This server's certificates and their chains.
+    incoming: RoleStores,
+    outgoing: RoleStores,
+    /// The certificates that this server presents to those who connect to it, and their chains.
+    pub accepting: Vec<Certificate>,
+    /// All of this server's certificates and their chains.
     pub own: Vec<Certificate>,
-    /// The certificates in the trust store.
+    /// The certificates in the trust stores.
     pub trusted: Vec<Certificate>,
+}
+
+/// What this server presents and trusts in one direction of connections.
+#[derive(Clone, Debug)]
+struct RoleStores {
+    identities: Arc<Identities>,
+    trust: Arc<Trust>,
 }
 
 impl Keys {
     /// Loads the key store and trust store of a group of ports.
     pub fn load(family: PortGroup, settings: TlsSettings, hosts: HostRules) -> Result<Self, TlsConfigError> {
-        // These two groups only accept connections, so without client certificates they validate nothing.
-        let is_one_way =
-            matches!(family, PortGroup::Clients | PortGroup::Metrics) && settings.client_auth == ClientAuth::None;
-        let revocation =
-            if is_one_way || settings.trust.location.is_none() { None } else { Revocation::load(&settings)? };
+        let incoming = settings.incoming_trust().0.location.as_deref();
+        let outgoing = settings.trust.location.as_deref().filter(|_| family.dials());
+        let crl = &settings.crl;
+        if crl.is_enabled() && crl.location.is_none() && outgoing.is_some() && outgoing != incoming {
+            let what = "needs crl.location (with the prefix of crl), because there are two trust stores".to_owned();
+            return Err(TlsConfigError { key: "crl", what });
+        }
+        // Ports that only accept connections validate nothing without client certificates.
+        let validates = incoming.is_some() && (family.dials() || settings.client_auth != ClientAuth::None);
+        let revocation = if validates { Revocation::load(crl, incoming)? } else { None };
         let loaded = RwLock::new(Arc::new(load(family, &settings, revocation.clone())?));
         Ok(Self { family, settings, hosts: RwLock::new(hosts), loaded, revocation })
     }
@@ -153,19 +148,20 @@ impl Keys {
     /// caller must have verified that the client has the private key.
     pub fn client_subject(&self, chain: &[CertificateDer<'static>], remote: SocketAddr) -> Result<String, String> {
         let leaf = chain.first().ok_or("the client presented no certificate")?;
-        self.loaded().trust.validate(chain, Role::Client)?;
+        self.loaded().incoming.trust.validate(chain, Role::Client)?;
         self.admit(&TlsPeer { certificates: chain, remote, host: None })?;
         Ok(Certificate::read(leaf)?.subject)
     }
 
-    /// Checks that this server's own certificate would be accepted by a peer with the same trust store.
+    /// Checks that this server's own certificate would be accepted by a peer with the same trust stores.
     pub fn trusts_itself(&self) -> Result<(), String> {
         let loaded = self.loaded();
-        let validate = |role| loaded.trust.validate(loaded.identities.preferred(role), role);
-        validate(Role::Server)?;
+        let validate =
+            |own: &RoleStores, other: &RoleStores, role| other.trust.validate(own.identities.preferred(role), role);
+        validate(&loaded.incoming, &loaded.outgoing, Role::Server)?;
         // A server is also a TLS client of the others.
         let is_client = self.family == PortGroup::Servers && self.settings.client_auth != ClientAuth::None;
-        if is_client { validate(Role::Client) } else { Ok(()) }
+        if is_client { validate(&loaded.outgoing, &loaded.incoming, Role::Client) } else { Ok(()) }
     }
 
     /// Returns the seconds until the first certificate in either store expires. The result is negative if one has
@@ -182,7 +178,8 @@ impl Keys {
     pub fn revocation_report(&self, now: Millis) -> RevocationReport {
         let Some(revocation) = &self.revocation else { return RevocationReport::default() };
         let loaded = self.loaded();
-        revocation.lists().report(&loaded.trust.anchors.certificates(), &loaded.identities.in_use(), now)
+        let anchors = loaded.both(|stores| stores.trust.anchors.certificates());
+        revocation.lists().report(&anchors, &loaded.both(|stores| stores.identities.in_use()), now)
     }
 
     /// Returns the seconds until the first CA has no current revocation list, or `None` if no list expires. The result
@@ -201,8 +198,13 @@ impl Keys {
 }
 
 impl LoadedStores {
+    /// Returns the distinct items of both directions.
+    fn both<'a, T: PartialEq>(&'a self, items: impl Fn(&'a RoleStores) -> Vec<T>) -> Vec<T> {
+        union(items(&self.incoming), items(&self.outgoing))
+    }
+
     /// Returns the own and trusted certificates that expire before `before`, in ms since the Unix epoch.
-    pub fn ending(&self, before: Millis) -> impl Iterator<Item = &Certificate> {
+    fn ending(&self, before: Millis) -> impl Iterator<Item = &Certificate> {
         self.own.iter().chain(&self.trusted).filter(move |c| c.until < before)
     }
 }
@@ -248,12 +250,31 @@ impl Credentials for Keys {
     }
 }
 
+fn union<T: PartialEq>(mut first: Vec<T>, mut second: Vec<T>) -> Vec<T> {
+    second.retain(|item| !first.contains(item));
+    first.append(&mut second);
+    first
+}
+
+fn read_all(all: &[CertificateDer<'_>]) -> Result<Vec<Certificate>, String> {
+    all.iter().map(|der| Certificate::read(der)).collect()
+}
+
+/// Loads a key store, and describes the certificates that are in use. `key` names its location.
+fn load_keys(store: &StoreSettings, key: &'static str) -> Result<(Arc<Identities>, Vec<Certificate>), TlsConfigError> {
+    let error = |what| TlsConfigError { key, what };
+    let missing = "is not set; expected the file with this server's key and certificate (PEM, PKCS #12 or JKS)";
+    let location = store.location.as_deref().ok_or_else(|| error(missing.to_owned()))?;
+    let identities = Identities::load(store, location, store.separate_key().as_deref()).map_err(|e| error(e.what))?;
+    let certificates = read_all(&identities.in_use()).map_err(error)?;
+    Ok((Arc::new(identities), certificates))
+}
+
 fn load(
     family: PortGroup,
     settings: &TlsSettings,
     revocation: Option<Arc<Revocation>>,
 ) -> Result<LoadedStores, TlsConfigError> {
-    let error_for = |key| move |what| TlsConfigError { key, what };
     let mut cipher_suites = settings.cipher_suites();
     // These suites limit how much data one key may encrypt. Only the network driver enforces that limit, and it does
     // not serve the HTTP ports.
@@ -262,40 +283,41 @@ fn load(
     }
     let provider = CryptoProvider { cipher_suites, ..provider() };
     let provider = Arc::new(provider);
-    let location = settings.key.location.as_deref().ok_or_else(|| TlsConfigError {
-        key: "keyStore.location",
-        what: "is not set; expected the file with this server's key and certificate (PEM, PKCS #12 or JKS)".to_owned(),
-    })?;
-    let identities = Arc::new(
-        Identities::load(&settings.key, location, settings.key.separate_key().as_deref())
-            .map_err(|error| error.what)
-            .map_err(error_for("keyStore.location"))?,
-    );
-    let trusted = match &settings.trust.location {
-        Some(location) => {
-            let is_http = matches!(family, PortGroup::Admin | PortGroup::Metrics);
-            settings.trust.read_trusted(location, is_http).map_err(error_for("trustStore.location"))?
-        }
-        None if settings.client_auth == ClientAuth::Need || family == PortGroup::Servers => {
-            let what = "is not set; expected the file with the CA certificates that verify peers".to_owned();
-            return Err(TlsConfigError { key: "trustStore.location", what });
-        }
-        None => Vec::new(),
+    let load_trust = |(store, key): (&StoreSettings, &'static str), is_required: bool| {
+        let error = |what| TlsConfigError { key, what };
+        let is_http = matches!(family, PortGroup::Admin | PortGroup::Metrics);
+        let trusted = match &store.location {
+            Some(location) => store.read_trusted(location, is_http).map_err(error)?,
+            None if is_required || family == PortGroup::Servers => {
+                return Err(error(
+                    "is not set; expected the file with the CA certificates that verify peers".to_owned(),
+                ));
+            }
+            None => Vec::new(),
+        };
+        let certificates = read_all(&trusted).map_err(error)?;
+        let trust = Trust::new(trusted, settings.client_auth, revocation.clone()).map_err(error)?;
+        Ok((Arc::new(trust), certificates))
     };
-    let facts = |key, all: &[CertificateDer<'_>]| -> Result<Vec<_>, TlsConfigError> {
-        all.iter().map(|der| Certificate::read(der)).collect::<Result<_, _>>().map_err(error_for(key))
-    };
-    let own = facts("keyStore.location", &identities.in_use())?;
-    let trusted_facts = facts("trustStore.location", &trusted)?;
-    let trust = Trust::new(trusted, settings.client_auth, revocation).map_err(error_for("trustStore.location"))?;
-    let trust = Arc::new(trust);
-    let versions = settings.protocol_versions(family);
+    let (identities, accepting) = load_keys(&settings.key, "keyStore.location")?;
+    let (trust, mut trusted) = load_trust(settings.incoming_trust(), settings.client_auth == ClientAuth::Need)?;
+    let incoming = RoleStores { identities, trust };
+    let (mut outgoing, mut own) = (incoming.clone(), accepting.clone());
+    if family.dials() && settings.client_key.location.is_some() {
+        let (identities, certificates) = load_keys(&settings.client_key, "client.keyStore.location")?;
+        (outgoing.identities, own) = (identities, union(own, certificates));
+    }
+    if family.dials() && settings.server_trust.location.is_some() {
+        let (trust, certificates) = load_trust((&settings.trust, "trustStore.location"), false)?;
+        (outgoing.trust, trusted) = (trust, union(trusted, certificates));
+    }
+    let versions = settings.protocol_versions();
     let no_suite = |e: rustls::Error| TlsConfigError { key: "ciphersuites", what: e.to_string() };
     let mut server = ServerConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&versions)
         .map_err(no_suite)?
-        .with_client_cert_verifier(trust.clone())
-        .with_cert_resolver(identities.clone());
+        .with_client_cert_verifier(incoming.trust.clone())
+        .with_cert_resolver(incoming.identities.clone());
     server.ignore_client_order = true;
     // Disable session resumption, so that every connection's certificate is validated. It may have expired, or its CA
     // may no longer be trusted.
@@ -305,15 +327,8 @@ fn load(
         .with_protocol_versions(&versions)
         .map_err(no_suite)?
         .dangerous()
-        .with_custom_certificate_verifier(trust.clone())
-        .with_client_cert_resolver(identities.clone());
+        .with_custom_certificate_verifier(outgoing.trust.clone())
+        .with_client_cert_resolver(outgoing.identities.clone());
     client.resumption = Resumption::disabled();
-    Ok(LoadedStores {
-        server: Arc::new(server),
-        client: Arc::new(client),
-        trust,
-        identities,
-        own,
-        trusted: trusted_facts,
-    })
+    Ok(LoadedStores { server: Arc::new(server), client: Arc::new(client), incoming, outgoing, accepting, own, trusted })
 }

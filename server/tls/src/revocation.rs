@@ -18,7 +18,7 @@ use x509_parser::x509::X509Name;
 
 use crate::crl::Crl;
 use crate::path::{self, RevocationCheck, describe, extension, rejected};
-use crate::settings::TlsSettings;
+use crate::settings::CrlSettings;
 use crate::store::{Fingerprint, fingerprint, read_file};
 use crate::{TlsConfigError, name, pem};
 
@@ -48,12 +48,16 @@ pub(super) struct Revocation {
 }
 
 impl Revocation {
-    /// Loads the lists, or returns `None` if the settings do not check revocation.
-    pub(super) fn load(settings: &TlsSettings) -> Result<Option<Arc<Self>>, TlsConfigError> {
-        let location = settings.crl.location.as_ref().or(settings.trust.location.as_ref());
-        let Some(location) = location.filter(|_| settings.crl.is_enabled()).cloned() else { return Ok(None) };
+    /// Loads the lists, or returns `None` if the settings do not check revocation. They are in `trust_store` unless
+    /// the settings name another place.
+    pub(super) fn load(
+        settings: &CrlSettings,
+        trust_store: Option<&Path>,
+    ) -> Result<Option<Arc<Self>>, TlsConfigError> {
+        let location = settings.location.as_deref().or(trust_store);
+        let Some(location) = location.filter(|_| settings.is_enabled()).map(Path::to_owned) else { return Ok(None) };
         let before = fingerprints(&location);
-        let lists = Lists::read(&location).map_err(|what| match settings.crl.location {
+        let lists = Lists::read(&location).map_err(|what| match settings.location {
             Some(_) => TlsConfigError { key: "crl.location", what },
             None => TlsConfigError {
                 key: "crl",

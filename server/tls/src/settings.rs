@@ -32,6 +32,11 @@ impl PortGroup {
         }
     }
 
+    /// Whether the server also connects to such ports of other servers.
+    pub(crate) const fn dials(self) -> bool {
+        matches!(self, Self::Servers | Self::Admin)
+    }
+
     /// Returns the group's name for log messages.
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -63,6 +68,10 @@ pub struct TlsSettings {
     pub key: StoreSettings,
     /// The trust store (`trustStore.*`).
     pub trust: StoreSettings,
+    /// The key store for outgoing connections (`client.keyStore.*`). Without a location, `key` is used.
+    pub client_key: StoreSettings,
+    /// The trust store for incoming connections (`server.trustStore.*`). Without a location, `trust` is used.
+    pub server_trust: StoreSettings,
     /// The TLS versions in `enabledProtocols`. Empty if the key is not set.
     pub versions: Vec<Version>,
     /// The highest TLS version (`protocol`). It applies only if `enabledProtocols` is not set.
@@ -108,7 +117,7 @@ pub enum Version {
 impl Version {
     /// Parses Java's name of a version, such as `TLSv1.3`.
     #[must_use]
-    pub fn named(name: &str) -> Option<Self> {
+    fn named(name: &str) -> Option<Self> {
         match name {
             "TLSv1.2" => Some(Self::Tls12),
             // In Java, `TLS` means the latest version.
@@ -145,9 +154,17 @@ pub fn provider() -> CryptoProvider {
 }
 
 impl TlsSettings {
+    /// Returns the trust store that verifies incoming connections, and the key of its location.
+    pub(crate) const fn incoming_trust(&self) -> (&StoreSettings, &'static str) {
+        match self.server_trust.location {
+            Some(_) => (&self.server_trust, "server.trustStore.location"),
+            None => (&self.trust, "trustStore.location"),
+        }
+    }
+
     /// Returns the cipher suites to offer, in order of preference.
     #[must_use]
-    pub fn cipher_suites(&self) -> Vec<SupportedCipherSuite> {
+    pub(crate) fn cipher_suites(&self) -> Vec<SupportedCipherSuite> {
         if self.suites.is_empty() {
             SUITES[..DEFAULT_SUITE_COUNT].iter().map(|(_, suite)| *suite).collect()
         } else {
@@ -155,9 +172,9 @@ impl TlsSettings {
         }
     }
 
-    /// Returns the TLS versions to offer. The default is TLS 1.2 and 1.3 for every group of ports.
+    /// Returns the TLS versions to offer. The default is TLS 1.2 and 1.3.
     #[must_use]
-    pub fn protocol_versions(&self, _family: PortGroup) -> Vec<&'static SupportedProtocolVersion> {
+    pub(crate) fn protocol_versions(&self) -> Vec<&'static SupportedProtocolVersion> {
         let versions = match (&self.versions[..], self.version) {
             // As in Java, `protocol` is the highest version to offer.
             ([], Some(Version::Tls12)) => vec![Version::Tls12],

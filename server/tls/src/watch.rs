@@ -8,10 +8,7 @@ use quorate_core::ids::Millis;
 use tracing::{error, info, warn};
 
 use crate::store::fingerprint;
-use crate::{Keys, now_ms};
-
-/// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
-const LOG_TARGET: &str = "quorate_server::tls::watch";
+use crate::{Keys, StoreSettings, TlsSettings, now_ms};
 
 /// The interval between checks of the files. A changed file is reloaded only once it is the same in two checks in a
 /// row, because it may be written in several steps.
@@ -35,8 +32,8 @@ pub fn watch(keys: &Arc<Keys>, reload: bool) -> std::io::Result<()> {
 
 fn keep_watching(keys: &Weak<Keys>, reload: bool) {
     let fingerprints = |keys: &Keys| -> Vec<_> {
-        let settings = &keys.settings;
-        settings.key.files().chain(settings.trust.files()).map(fingerprint).collect()
+        let TlsSettings { key, trust, client_key, server_trust, .. } = &keys.settings;
+        [key, trust, client_key, server_trust].into_iter().flat_map(StoreSettings::files).map(fingerprint).collect()
     };
     let Some(mut read) = keys.upgrade().map(|keys| fingerprints(&keys)) else { return };
     let (mut seen, mut last_expiry_check) = (read.clone(), Instant::now());
@@ -61,11 +58,11 @@ fn keep_watching(keys: &Weak<Keys>, reload: bool) {
             let (name, prefix) = (keys.family.name(), keys.family.prefix());
             match keys.reload() {
                 Ok(()) => {
-                    info!(target: LOG_TARGET, "{name}: reloaded the changed stores; they apply to new connections");
+                    info!("{name}: reloaded the changed stores; they apply to new connections");
                     warn_about_expiry(&keys);
                     warn_about_revocation_lists(&keys);
                 }
-                Err(error) => error!(target: LOG_TARGET,
+                Err(error) => error!(
                     "{prefix}{}: {}; the previous stores stay in use until the file is fixed",
                     error.key, error.what
                 ),
@@ -80,10 +77,10 @@ fn reload_revocation_lists(keys: &Keys) -> bool {
     let Some(reloaded) = keys.revocation.as_ref().and_then(|revocation| revocation.poll()) else { return false };
     let name = keys.family.name();
     match &reloaded {
-        Ok(()) => info!(target: LOG_TARGET, "{name}: reloaded the revocation lists; they apply to new connections"),
-        Err(what) => error!(target: LOG_TARGET,
-            "{name}: {what}; the previous revocation lists stay in use until this is fixed or they expire"
-        ),
+        Ok(()) => info!("{name}: reloaded the revocation lists; they apply to new connections"),
+        Err(what) => {
+            error!("{name}: {what}; the previous revocation lists stay in use until this is fixed or they expire")
+        }
     }
     reloaded.is_ok()
 }
@@ -91,10 +88,10 @@ fn reload_revocation_lists(keys: &Keys) -> bool {
 fn warn_about_revocation_lists(keys: &Keys) {
     let (name, report) = (keys.family.name(), keys.revocation_report(now_ms()));
     for problem in report.problems {
-        error!(target: LOG_TARGET, "{name}: {problem}");
+        error!("{name}: {problem}");
     }
     for warning in report.warnings {
-        warn!(target: LOG_TARGET, "{name}: {warning}");
+        warn!("{name}: {warning}");
     }
 }
 
@@ -104,12 +101,12 @@ fn warn_about_expiry(keys: &Keys) {
     for certificate in keys.loaded().ending(now + WARNING_MS) {
         let (subject, day) = (&certificate.subject, certificate.last_day());
         if certificate.until < now {
-            error!(target: LOG_TARGET,
+            error!(
                 "{name}: the certificate of {subject} expired on {day}; replace it, because peers may reject an \
                  expired certificate"
             );
         } else {
-            warn!(target: LOG_TARGET, "{name}: the certificate of {subject} expires on {day}");
+            warn!("{name}: the certificate of {subject} expires on {day}");
         }
     }
 }

@@ -18,7 +18,7 @@ def deploy(context: Context) -> None:
     """the page gives an ensemble that every tool works with, and that survives restarts and the loss of its leader"""
     site = hosts(context, 3)
     (config,), (start,), (verify,) = (blocks(PAGE, heading) for heading in ("Configure", "Start", "Verify"))
-    check("admin.serverAddress" not in config, "the other servers must reach the admin port")
+    check("admin.serverPort" in config and "admin.serverAddress" not in config, "the other servers must reach the admin port")
     for host in site:
         write_join_config(host, site)
         # The stand-in for systemd has no boot, so enabling the unit only starts it.
@@ -36,12 +36,10 @@ def deploy(context: Context) -> None:
             arguments, env=environment, cwd=context.directory, capture_output=True, text=True, check=False
         )
 
-    (protect,) = blocks(PAGE, "Protect the data")
-    first.shell(protect.replace("quorate cli", f"quorate cli --server {first.address}"))
-    until("downloads to be refused", lambda: tool(f"backup refused --admin {admin}", "other:user").returncode == 1)
+    equal(tool(f"backup refused --admin {admin}", "other:user").returncode, 1, "the exit code of a guest's backup")
     members = f"members --server {first.address} --admin {admin}"
     for command in (
-        f"top --once {admin}",
+        f"top --once --admin {admin}",
         f"backup copy --admin {admin}",
         f"{members} lead {leader_last(site)[0].sid}",
         f"{members} resolve --dry-run",
@@ -63,7 +61,7 @@ def deploy(context: Context) -> None:
     replaced.kill9()
     replaced.replace_disk()
     replaced.start()
-    status = f"status 127.0.0.1:{survivor.admin_port}"
+    status = f"status --admin 127.0.0.1:{survivor.admin_port}"
     awaited = f"Waiting for a response from server {leader.sid}"
     until("status to name the missing server", lambda: awaited in tool(status).stdout)
     leader.start()

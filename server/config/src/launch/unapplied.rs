@@ -115,7 +115,7 @@ fn protects(name: &str, value: Option<&str>, s: &Settings) -> bool {
         "admin.serverAddress" => !matches!(value, Some("0.0.0.0" | "::")),
         "audit.enable" | "admin.forceHttps" | "admin.needClientAuth" => may_be("true"),
         "crl" | "ocsp" | "clientHostnameVerification" => may_be("true"),
-        "ciphersuites" | "authProvider" => true,
+        "ciphersuites" | "authProvider" | "server.trustStore.location" => true,
         "protocol" | "enabledProtocols" => value.is_none_or(|versions| versions == "TLSv1.3"),
         _ => false,
     };

@@ -2,6 +2,7 @@
 
 use quorate_tls::TlsSettings;
 
+use crate::administrators::Administrators;
 use crate::console::Console;
 
 /// The name of ZooKeeper's Prometheus metrics provider class.
@@ -12,6 +13,11 @@ pub const PROMETHEUS: &str = "org.apache.zookeeper.metrics.prometheus.Prometheus
 pub struct HttpSettings {
     /// The value of `admin.enableServer`.
     pub enabled: bool,
+    /// Whether `admin.serverAddress`, `admin.serverPort` or `admin.enableServer` is set. Otherwise the admin server
+    /// stays on loopback.
+    pub is_requested: bool,
+    /// The values of `quorate.administrator*`.
+    pub administrators: Administrators,
     /// The value of `admin.serverPort`.
     pub port: Option<u16>,
     /// The value of `admin.serverAddress`.
@@ -54,6 +60,8 @@ impl Default for HttpSettings {
     fn default() -> Self {
         Self {
             enabled: true,
+            is_requested: false,
+            administrators: Administrators::default(),
             port: None,
             host: None,
             commands: "/commands".to_owned(),

@@ -12,6 +12,14 @@ const fn tuning(name: &'static str, effect: &'static str) -> Key {
     Key::new(name, Zookeeper, "", "", no_effect(&[], JAVA_INTERNAL), effect)
 }
 
+const fn of_client(name: &'static str, effect: &'static str) -> Key {
+    Key::new(name, Zookeeper, "", "", no_effect(&[], "it is a setting of ZooKeeper's client"), effect)
+}
+
+const fn of_kerberos(name: &'static str, effect: &'static str) -> Key {
+    Key::new(name, Zookeeper, "", "", no_effect(&[], "Quorate uses the system's Kerberos library"), effect)
+}
+
 const fn rejected(name: &'static str, property: Property, why: &'static str, effect: &'static str) -> Key {
     Key::new(name, property, "", "none", Rule::Only { values: &[], why }, effect)
 }
@@ -20,7 +28,7 @@ const fn rejected(name: &'static str, property: Property, why: &'static str, eff
 pub(super) static KEYS: &[Key] = &[
     Key::new("audit.enable", Zookeeper, "", "false", Rule::Flag(|s, v| s.peer.audit = v),
         "Enables the audit log, which records each write and its user in the server log."),
-    Key::new("audit.*", Zookeeper, "", "", no_effect(&[], "audit entries always go to the server log"),
+    Key::new("audit.impl.class", Zookeeper, "", "", no_effect(&[], "audit entries always go to the server log"),
         "The Java class that implements the audit log."),
     Key::new("observerMaster.*", Zookeeper, "", "",
         no_effect(&[], "an observer master syncs observers from its transaction log, as a leader does"),
@@ -49,6 +57,17 @@ pub(super) static KEYS: &[Key] = &[
          warning."),
     Key::new("clientCnxnSocket", Zookeeper, "class", "", no_effect(&[], NO_JVM),
         "The Java class that ZooKeeper's client uses for connections."),
+    of_client("client.secure", "Makes a client use TLS."),
+    of_client("sasl.client*", "Whether and how a client authenticates with SASL."),
+    of_client("server.principal", "The Kerberos principal that a client expects of the server."),
+    of_client("server.realm", "The realm of that principal."),
+    of_kerberos("kerberos.canonicalizeHostNames", "Resolves aliases in the principals of other servers."),
+    of_kerberos("kerberos.minReLoginTimeMs", "The shortest time between two renewals of a ticket."),
+    of_kerberos("kerberos.shutdownTimeoutMs", "How long a shutdown waits for the thread that renews tickets."),
+    of_kerberos("kinit", "The program that renews tickets."),
+    of_kerberos("requireKerberosConfig", "Makes a missing default realm an error."),
+    Key::new("letAnySaslUserDoX", Zookeeper, "", "", no_effect(&[], "an ACL entry matches only the user that it names"),
+        "A SASL name whose ACL entries match every SASL user."),
     tuning("nio.*", "Threads and buffers of ZooKeeper's NIO layer."),
     tuning("netty.*", "Flow control of ZooKeeper's Netty layer."),
     tuning("commitProcessor.*", "Threads and batch sizes of ZooKeeper's commit processor."),

@@ -18,17 +18,26 @@ fn port(v: i64) -> Option<u16> {
 
 #[rustfmt::skip]
 pub(super) static KEYS: &[Key] = &[
-    Key::new("admin.enableServer", Zookeeper, "", "true", Rule::Flag(|s, v| s.http.enabled = v),
-        "Enables the admin HTTP server."),
+    Key::new("admin.enableServer", Zookeeper, "", "true",
+        Rule::Flag(|s, v| { s.http.enabled = v; s.http.is_requested = true; }),
+        "Enables the admin HTTP server. It listens only on 127.0.0.1 unless this key, admin.serverPort or \
+         admin.serverAddress is set.")
+        .java("Without these keys, ZooKeeper listens on all addresses up to 3.9, and on none from 3.10."),
     Key::new("admin.serverPort", Zookeeper, "port", "8080",
-        Rule::Int { min: 0, max: PORT, set: |s, v| s.http.port = port(v) },
+        Rule::Int { min: 0, max: PORT, set: |s, v| { s.http.port = port(v); s.http.is_requested = true; } },
         "The port of the admin server. 0 picks a free port and logs it. If this key is set and the port is in use, \
          the server exits with code 4. If the default port is in use, the server warns and starts without the \
          admin server."),
-    Key::new("admin.serverAddress", Zookeeper, "host", "any address",
-        Rule::Text(|s, v| { s.http.host = host(v); Ok(None) }),
-        "The address on which the admin server listens. Anyone who can reach it can read sessions, znode paths and \
-         the configuration (without secrets)."),
+    Key::new("admin.serverAddress", Zookeeper, "host", "127.0.0.1",
+        Rule::Text(|s, v| { s.http.host = host(v); s.http.is_requested |= !v.is_empty(); Ok(None) }),
+        "The address on which the admin server listens. If admin.enableServer or admin.serverPort is set, the default \
+         is any address. Anyone who can reach it can read sessions, znode paths and the configuration (without \
+         secrets)."),
+    Key::new("quorate.administrator*", File, "scheme:id", "none",
+        Rule::Text(|s, v| s.http.administrators.add(v).map(|()| None)),
+        "An identity that may take backups, read changes and act on servers through the admin port, like the super \
+         user: digest:USER:HASH, x509:SUBJECT or ip:ADDRESS[/BITS]. Use quorate.administrator.NAME for each of \
+         several.").secret(),
     Key::new("admin.commandURL", Zookeeper, "path", "/commands", Rule::Text(commands),
         "The URL path under which the admin commands are served."),
     Key::new("admin.idleTimeout", Zookeeper, "ms", "30000",
@@ -49,7 +58,7 @@ pub(super) static KEYS: &[Key] = &[
         "The minimum time between two `snapshot` commands. Despite the name, the unit is microseconds, as in \
          ZooKeeper 3.9.5.").low(0),
     Key::new("admin.restore.enabled", Zookeeper, "", "true", Rule::Flag(|s, v| s.http.restore = v),
-        "Enables the admin command `restore`, which only the super user may run.")
+        "Enables the admin command `restore`, which only an administrator may run.")
         .java("Quorate restores the tree of the whole ensemble through transactions. ZooKeeper replaces the tree of \
              one server."),
     Key::new("quorate.console", File, "", "true", Rule::Flag(|s, v| s.http.console.enabled = v),
@@ -116,6 +125,8 @@ pub(super) static KEYS: &[Key] = &[
     Key::new("metricsProvider.*", File, "", "",
         no_effect(&[], "it tunes a ZooKeeper internal that Quorate does not have"),
         "Threads and queues of ZooKeeper's metrics exporter."),
+    Key::new("admin.httpVersion", Zookeeper, "", "11", no_effect(&["11"], "the admin server speaks HTTP/1.1"),
+        "The HTTP version of ZooKeeper's admin server."),
 ];
 
 /// Parses a listen address. Returns `None` for an empty or wildcard address.

@@ -52,7 +52,7 @@ pub(super) static KEYS: &[Key] = &[
     Key::new("clientTcpKeepAlive", Zookeeper, "", "false", Rule::Flag(|s, v| s.client_keep_alive = v),
         "Enables TCP keep-alive on client connections."),
     Key::new("4lw.commands.whitelist", Zookeeper, "words", "srvr (and isro with read-only mode)", Rule::Text(|s, v| {
-            s.peer.features.four_letter_words = v.split(',').map(str::trim).filter(|w| !w.is_empty()).map(str::to_owned).collect();
+            s.peer.features.four_letter_words = v.split(',').map(crate::properties::trim).filter(|w| !w.is_empty()).map(str::to_owned).collect();
             Ok(None)
         }),
         "Comma-separated four-letter words that the server answers, or * for all. If authentication is enforced, * \

@@ -11,6 +11,7 @@ mod security;
 mod storage;
 mod tls;
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
@@ -56,6 +57,8 @@ pub fn all() -> impl Iterator<Item = &'static Key> {
 pub fn find(written: &str) -> Option<&'static Key> {
     let bare = written.strip_prefix("zookeeper.").unwrap_or(written);
     candidates(bare)
+        // The exporter's other keys tune Java internals, but an unknown one for TLS must not pass for that.
+        .filter(|key| key.name != "metricsProvider.*" || !bare.to_ascii_lowercase().starts_with("metricsprovider.ssl"))
         .filter(|key| key.matches(bare) || is_property(key, written))
         .max_by_key(|key| (!key.name.ends_with('*'), key.name.len()))
 }
@@ -101,6 +104,38 @@ pub fn similar(unknown: &str) -> Option<&'static str> {
         .filter(|(d, _)| *d <= limit)
         .min()
         .map(|(_, name)| name)
+}
+
+/// The beginnings of the keys that decide who gets in, in lower case.
+const SECURITY_PREFIXES: [&str; 17] = [
+    "admin.",
+    "audit.",
+    "authprovider",
+    "digestauthenticationprovider",
+    "enforce.auth",
+    "ipauthenticationprovider",
+    "kerberos.",
+    "metricsprovider.ssl",
+    "quorate.admin",
+    "quorate.quorum.sasl",
+    "quorate.sasl",
+    "quorum.auth",
+    "sasl",
+    "secureclient",
+    "sessionrequire",
+    "ssl",
+    "x509",
+];
+
+/// If an unknown name concerns security, returns the known key that was most likely meant.
+pub(crate) fn similar_security_key(unknown: &str) -> Option<&'static str> {
+    let lower = unknown.to_ascii_lowercase();
+    let has_prefix = |name: &str| SECURITY_PREFIXES.iter().any(|prefix| name.to_ascii_lowercase().starts_with(prefix));
+    let protects =
+        |name: &&str| has_prefix(name) || security::KEYS.iter().chain(tls::KEYS).any(|key| key.name == *name);
+    let shared = |name: &&str| name.to_ascii_lowercase().bytes().zip(lower.bytes()).take_while(|(a, b)| a == b).count();
+    let nearest = || all().map(|key| key.name.trim_end_matches('*')).min_by_key(|name| Reverse(shared(name)));
+    if has_prefix(unknown) { similar(unknown).or_else(nearest) } else { similar(unknown).filter(protects) }
 }
 
 /// Returns the case-insensitive edit distance between two names, or `usize::MAX` as soon as it is known to exceed 2.

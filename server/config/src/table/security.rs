@@ -7,8 +7,6 @@ use crate::key::{Key, Rule};
 use crate::principals::Rules;
 use crate::schemes::{digest_algorithm, list, provider};
 
-const NO_TUNING: &str = "certificate names are always formatted as in ZooKeeper and compared exactly";
-
 /// Builds a rule that stores the value unchanged in a field of the SASL settings.
 macro_rules! text {
     ($field:ident) => {
@@ -78,8 +76,6 @@ pub(super) static KEYS: &[Key] = &[
             Ok(None)
         }),
         "The certificate subject of the super user, who bypasses all ACLs. Write it exactly as whoAmI shows it."),
-    Key::new("X509AuthenticationProvider.*", Zookeeper, "", "", no_effect(&[], NO_TUNING),
-        "Other options of the `x509` scheme."),
     Key::new("IPAuthenticationProvider.usexforwardedfor", Zookeeper, "", "false",
         no_effect(&["false"], "the admin server does not read this header"),
         "Takes the client's IP address from the X-Forwarded-For header."),

@@ -12,7 +12,7 @@ const NO_OCSP: &str = "Quorate does not query OCSP responders; to reject revoked
 
 /// Expands to the same set of keys for each prefix (`ssl.` and `ssl.quorum.`), followed by the other TLS keys.
 macro_rules! keys {
-    (families { $($prefix:literal, $tls:ident, $ports:literal, $names:literal;)* } others { $($rest:expr,)* }) => {
+    (families { $($prefix:literal, $tls:ident, $ports:literal, $names:literal, $outgoing:literal;)* } others { $($rest:expr,)* }) => {
         &[
             $(
                 Key::new(concat!($prefix, "keyStore.location"), Zookeeper, "path", "none",
@@ -42,6 +42,29 @@ macro_rules! keys {
                     "A file that contains the trust store password. Takes precedence over trustStore.password."),
                 Key::new(concat!($prefix, "trustStore.type"), Zookeeper, "", "detected", Rule::Text(store_type),
                     "The format of the trust store: PEM, PKCS12 or JKS. Optional."),
+                Key::new(concat!($prefix, "client.keyStore.location"), Zookeeper, "path", "see keyStore",
+                    Rule::Text(|s, v| { s.$tls.client_key.location = path(v); Ok(None) }),
+                    $outgoing),
+                Key::new(concat!($prefix, "client.keyStore.password"), Zookeeper, "text", "none",
+                    Rule::Text(|s, v| { s.$tls.client_key.password = Some(Secret(v.to_owned())); Ok(None) }),
+                    "The password of that key store.").secret(),
+                Key::new(concat!($prefix, "client.keyStore.passwordPath"), Zookeeper, "path", "none",
+                    Rule::Text(|s, v| { s.$tls.client_key.password_path = path(v); Ok(None) }),
+                    "A file that contains that password. Takes precedence over client.keyStore.password."),
+                Key::new(concat!($prefix, "client.keyStore.type"), Zookeeper, "", "detected", Rule::Text(store_type),
+                    "The format of that key store: PEM, PKCS12 or JKS. Optional."),
+                Key::new(concat!($prefix, "server.trustStore.location"), Zookeeper, "path", "see trustStore",
+                    Rule::Text(|s, v| { s.$tls.server_trust.location = path(v); Ok(None) }),
+                    concat!("The trust store that verifies those who connect to ", $ports,
+                        ". If it is set, trustStore verifies only the servers of outgoing connections.")),
+                Key::new(concat!($prefix, "server.trustStore.password"), Zookeeper, "text", "none",
+                    Rule::Text(|s, v| { s.$tls.server_trust.password = Some(Secret(v.to_owned())); Ok(None) }),
+                    "The password of that trust store.").secret(),
+                Key::new(concat!($prefix, "server.trustStore.passwordPath"), Zookeeper, "path", "none",
+                    Rule::Text(|s, v| { s.$tls.server_trust.password_path = path(v); Ok(None) }),
+                    "A file that contains that password. Takes precedence over server.trustStore.password."),
+                Key::new(concat!($prefix, "server.trustStore.type"), Zookeeper, "", "detected", Rule::Text(store_type),
+                    "The format of that trust store: PEM, PKCS12 or JKS. Optional."),
                 Key::new(concat!($prefix, "protocol"), Zookeeper, "", "see enabledProtocols",
                     Rule::Text(|s, v| s.$tls.set_version(v)),
                     "The highest TLS version to offer if enabledProtocols is not set: TLSv1.2 or TLSv1.3.").strict(),
@@ -98,9 +121,11 @@ macro_rules! keys {
 #[rustfmt::skip]
 pub(super) static KEYS: &[Key] = keys! { families {
     "ssl.", client_tls, "the client ports",
-        "Enables hostname verification. If false, clientHostnameVerification has no effect.";
+        "Enables hostname verification. If false, clientHostnameVerification has no effect.",
+        "The key store that Quorate's commands present in place of keyStore. A server does not use it.";
     "ssl.quorum.", quorum_tls, "the quorum and election ports",
-        "Whether a server's certificate must match its host name or address.";
+        "Whether a server's certificate must match its host name or address.",
+        "The key store that this server presents when it connects to another, in place of keyStore.";
 } others {
     Key::new("secureClientPort", File, "port", "none",
         Rule::Int { min: -1, max: 65535, set: |s, v| s.secure_client_port = u16::try_from(v).unwrap_or(0) },
@@ -149,6 +174,6 @@ pub(super) static KEYS: &[Key] = keys! { families {
         Rule::Only { values: &["x509", ""],
             why: "client certificates always authenticate with the x509 scheme; remove this key or set it to x509" },
         "The authentication scheme for client certificates."),
-    Key::new("ssl.*", Zookeeper, "", "", Rule::NoEffect { same: &[], why: JAVA_TLS },
-        "Other options of Java's TLS implementation.").secret(),
+    Key::new("ssl.sslProvider", Zookeeper, "", "JDK", Rule::NoEffect { same: &["JDK"], why: JAVA_TLS },
+        "The TLS implementation of ZooKeeper's Netty layer."),
 } };

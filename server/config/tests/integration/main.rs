@@ -5,5 +5,6 @@ mod config;
 mod logins;
 mod member_files;
 mod member_lines;
+mod mistakes;
 mod options;
 mod table;

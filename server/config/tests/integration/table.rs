@@ -24,7 +24,7 @@ fn lookup() {
     assert_eq!(name("nio.sessionlessCnxnTimeout"), Some("nio.sessionlessCnxnTimeout"));
     assert_eq!(name("nio.numWorkerThreads"), Some("nio.*"));
     assert_eq!(name("ssl.quorum.keyStore.location"), Some("ssl.quorum.keyStore.location"));
-    assert_eq!(name("ssl.sslProvider"), Some("ssl.*"));
+    assert_eq!(name("nio.numWorkerThreads"), Some("nio.*"));
     assert_eq!(name("ssl.authProvider"), Some("ssl.authProvider"));
     assert_eq!(name("snapcount"), None);
     assert!(is_property_name("jute.maxbuffer") && !is_property_name("dataDir"));

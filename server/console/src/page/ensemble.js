@@ -2,7 +2,7 @@
 import { HOUR, addressOf, ago, copy, h, much, now, num, plural, sign, took, when, zxid } from './dom.js';
 import { handOver, takeSnapshot } from './operate.js';
 import { diagramButton } from './diagram.js';
-import { S, frame, hasQuorum, isFirst, live, operateButton } from './state.js';
+import { S, frame, hasQuorum, isCurrent, isFirst, live, operateButton } from './state.js';
 
 /** ZooKeeper's words for roles, as people say them. */
 const ROLES = { leader: 'leading', follower: 'following', observer: 'observing', standalone: 'standalone', looking: 'looking', recovering: 'starting', 'read-only': 'read-only' };
@@ -138,8 +138,18 @@ function finding(f, i) {
     plot && h('button', { onclick: () => frame.go('#/metrics') }, FIGURES[plot[1]]));
 }
 
+/** Shown in place of an outdated status, on which someone might restart the wrong server. */
+function unknownScreen() {
+  const unknown = (server) => h('tr', null, h('td.name', null, h('b', null, 's' + server.sid), h('small', null, server.address || location.hostname)),
+    h('td.may', null, sign(SIGNS.unknown, 'Unknown')));
+  return h('div.page', null,
+    h('div.answer', null, h('div', null, h('h1', null, 'Status unknown.'), h('p', null, 'This page has no current status. Do not restart a server until it has one.'))),
+    h('table.servers', null, h('thead', null, h('tr', null, h('th', null, 'Server'), h('th', null, 'Safe to restart?'))), h('tbody', null, S.ensemble.servers.map(unknown))));
+}
+
 /** @returns {any} */
 export function ensembleScreen() {
+  if (!isCurrent()) return unknownScreen();
   const e = S.ensemble;
   const fact = (n, what) => h('span', null, h('b', null, n), ' ' + what);
   const total = (n, isPartial) => (isPartial ? '≥ ' : '') + num(n);

@@ -1,6 +1,6 @@
 // The frame around the screens: where one is, who one is, how the ensemble is, and what happens meanwhile.
 import { Refused, Silent, follow, get, hasToken, send, setToken } from './api.js';
-import { $, addressOf, ago, ask, copy, h, isNarrow, much, plural, setClock, sign, svg, toast } from './dom.js';
+import { $, addressOf, ago, ask, copy, h, isNarrow, much, setClock, sign, svg, toast } from './dom.js';
 import { create, remove } from './change.js';
 import { ensembleScreen, levelSign, roleOf } from './ensemble.js';
 import { startFinder } from './find.js';
@@ -8,13 +8,15 @@ import { metricsScreen } from './metrics.js';
 import { edit, leave, showNode } from './node.js';
 import { forgetRecipes, recipesScreen } from './recipes.js';
 import { sessionsScreen } from './sessions.js';
-import { S, frame, fresh, hasQuorum, live, outdated, whyNot } from './state.js';
+import { S, frame, fresh, hasQuorum, isCurrent, live, outdated, whyNot } from './state.js';
 import { focusTree, forgetTree, hearTree, refreshTree, treeScreen } from './tree.js';
 
 /** Before a server that was lost is asked again, ms. */
 const AGAIN = 2000;
-/** Figures of the ensemble are asked for so often while they are looked at, ms. */
-const FIGURES = 3000;
+/** The status is asked for again once it is this old, ms. */
+const STATUS_REFRESH = 1500;
+/** A server that takes longer than this for its status counts as not responding, ms. */
+const STATUS_TIMEOUT = 4000;
 
 const SCREENS = {
   ensemble: ['Ensemble', ensembleScreen, 'M3 5h14M3 10h14M3 15h14'], tree: ['Tree', treeScreen, 'M4 4h5M7 4v12M7 10h8M7 16h8'],
@@ -30,9 +32,9 @@ function tabs() {
 
 function pips() {
   const voters = S.ensemble?.servers.filter((s) => s.votes) || [{}];
-  const kind = (s) => (!S.ensemble || S.lost ? 'unknown' : !s.role ? roleOf(s) : s.in_step ? roleOf(s) : 'late');
+  const kind = (s) => (!isCurrent() ? 'unknown' : !s.role ? roleOf(s) : s.in_step ? roleOf(s) : 'late');
   $('pips').replaceChildren(...voters.map((s) => h('i.' + kind(s))));
-  $('pips').setAttribute('aria-label', S.lost ? 'Status unknown' : S.ensemble?.verdict.more || 'Loading status');
+  $('pips').setAttribute('aria-label', isCurrent() ? S.ensemble.verdict.more : 'Status unknown');
 }
 
 function notice() {
@@ -40,12 +42,15 @@ function notice() {
   const say = (cls, ...text) => {
     n.hidden = false;
     n.className = cls;
-    n.replaceChildren(...text);
+    // Replacing an unchanged link would lose its focus, or a click on it.
+    if (n.textContent !== text.map((part) => part.textContent).join('')) n.replaceChildren(...text);
   };
   const why = whyNot();
   const link = (text, onclick) => h('a', { href: '#', onclick: (event) => { event.preventDefault(); onclick(); } }, text);
   if (S.lost) {
-    say('no', h('b', null, `${location.host} is not responding.`), h('span', null, `The data shown is ${plural(Math.round((Date.now() - S.lost) / 1000), 'second')} old. Reconnecting automatically.`), h('button', { onclick: () => connect() }, 'Retry now'));
+    const last = S.heard ? `Its last response was at ${new Date(S.heard).toLocaleTimeString('en-GB')}. ` : '';
+    const others = (S.ensemble?.servers || []).filter((s) => s.console).map((s) => h('a', { href: `//${s.console}/console/` }, `Open s${s.sid}’s console`));
+    say('no', h('b', null, `${location.host} is not responding.`), h('span', null, last + 'Reconnecting automatically.'), ...others, h('button', { onclick: () => connect() }, 'Retry now'));
   } else if (!hasQuorum() && S.screen !== 'ensemble') {
     const since = outdated();
     const what = since ? `Showing s${S.ensemble.own}’s data as of ${ago(since)}. Changes are not possible.` : 'This server cannot serve reads or writes. Set readonlymode.enabled=true to allow reads without a quorum.';
@@ -58,15 +63,19 @@ function notice() {
   }
 }
 
+/** Whether the header shows a current status. */
+let showsCurrent = false;
+
 function header() {
-  const verdict = S.ensemble?.verdict;
-  const badge = S.lost ? 'unknown' : verdict?.badge || 'loading';
+  showsCurrent = isCurrent();
+  const verdict = showsCurrent ? S.ensemble.verdict : null;
+  const badge = verdict?.badge || (S.ensemble || S.lost ? 'unknown' : 'loading');
   pips();
   $('name').textContent = location.host;
-  $('verdict').replaceChildren(S.lost || !verdict ? sign('off', badge) : sign(levelSign(verdict.level), badge));
-  document.title = `${badge}: ${location.host}`;
+  $('verdict').replaceChildren(sign(verdict ? levelSign(verdict.level) : 'off', badge));
+  // A hidden page asks for nothing, so its title cannot stay true.
+  document.title = document.hidden ? location.host : `${badge}: ${location.host}`;
   $('who').textContent = S.about?.user || 'Log in';
-  tabs();
   notice();
 }
 
@@ -131,11 +140,12 @@ function lockedScreen() {
 
 function render() {
   live.length = 0;
+  tabs();
   header();
   const main = $('screen');
   const top = main.scrollTop;
   const locked = !!S.about?.must_log_in && S.screen !== 'ensemble' && S.screen !== 'metrics';
-  main.classList.toggle('stale', !!S.lost);
+  main.classList.toggle('stale', S.lost && S.screen !== 'ensemble');
   main.replaceChildren(!S.ensemble || (reading() && S.screen !== 'ensemble') ? waiting() : locked ? lockedScreen() : SCREENS[S.screen][1]());
   main.scrollTop = top;
   // Arrows work at once, without a click.
@@ -182,21 +192,29 @@ function complain(error) {
   toast(error.message);
 }
 
+/** Gives the server up until `connect` succeeds. What the old stream still delivers would be outdated. */
 function lose() {
-  if (!S.lost) {
-    S.lost = Date.now();
-    header();
-    $('screen').classList.add('stale');
-  }
+  if (S.lost) return;
+  S.lost = true;
+  stream?.abort();
+  clearTimeout(retry);
+  retry = setTimeout(connect, AGAIN);
+  main.classList.add('stale');
+  showStatus();
 }
 
 const main = $('screen');
 
 function hearEnsemble(ensemble) {
   S.ensemble = ensemble;
+  S.heard = Date.now();
   setClock(ensemble.at);
+  showStatus();
+}
+
+function showStatus() {
+  header();
   if (S.screen === 'ensemble' || reading() || main.querySelector('.bones[aria-busy] > h1')) redraw();
-  else header();
 }
 
 /** When a button of the mouse went down: what is below it stays until it is released, or for this time. Scroll bars tell of no release. */
@@ -232,7 +250,7 @@ let retry = 0;
 
 /** Follows the ensemble, and on its screen the tree. A page that nobody looks at follows nothing. */
 async function listen(anew = false) {
-  const wanted = document.hidden ? null : S.screen === 'tree' && !S.about?.must_log_in ? '/' : '';
+  const wanted = document.hidden || S.lost ? null : S.screen === 'tree' && !S.about?.must_log_in ? '/' : '';
   if (wanted === streamed && !anew) return;
   stream?.abort();
   clearTimeout(retry);
@@ -263,11 +281,12 @@ async function connect() {
   clearTimeout(retry);
   const mine = ++connects;
   try {
-    const [about, ensemble] = await Promise.all([get('about'), get('ensemble')]);
+    const limit = AbortSignal.timeout(STATUS_TIMEOUT);
+    const [about, ensemble] = await Promise.all([get('about', {}, limit), get('ensemble', {}, limit)]);
     if (mine !== connects) return;
     const anew = S.lost || !S.about;
     S.about = about;
-    S.lost = 0;
+    S.lost = false;
     hearEnsemble(ensemble);
     if (anew) {
       render();
@@ -282,8 +301,8 @@ async function connect() {
       retry = setTimeout(connect, 100);
       return;
     }
-    lose();
-    retry = setTimeout(connect, AGAIN);
+    if (S.lost) retry = setTimeout(connect, AGAIN);
+    else lose();
   }
 }
 
@@ -329,7 +348,22 @@ document.addEventListener('keydown', (event) => {
   event.preventDefault();
 });
 
-const look = () => get('ensemble').then(hearEnsemble, () => {});
+let isLooking = false;
+
+/** Asks for the status. The stream alone is not enough, because it is also silent when the server hangs. */
+async function look() {
+  if (isLooking) return;
+  isLooking = true;
+  try {
+    hearEnsemble(await get('ensemble', {}, AbortSignal.timeout(STATUS_TIMEOUT)));
+  } catch (error) {
+    if (error instanceof Refused && error.status === 401) connect();
+    else lose();
+  } finally {
+    isLooking = false;
+  }
+}
+
 Object.assign(frame, { render, redraw, go, focus, complain, logIn, tabs, look, refresh: () => showNode(true) });
 $('theme').addEventListener('click', () => theme(!document.documentElement.classList.contains('dark')));
 $('help').addEventListener('click', help);
@@ -338,20 +372,20 @@ startFinder(Object.entries(SCREENS).map(([key, [text]]) => [key, String(text)]))
 if (isNarrow()) $('find').placeholder = 'Find';
 theme(matchMedia('(prefers-color-scheme: dark)').matches);
 addEventListener('hashchange', route);
-document.addEventListener('visibilitychange', () => (document.hidden ? listen() : connect()));
-let figures = Date.now();
+document.addEventListener('visibilitychange', () => {
+  showStatus();
+  if (document.hidden) listen();
+  else connect();
+});
 setInterval(() => {
   if (document.hidden) return;
-  if (S.lost) notice();
+  if (showsCurrent !== isCurrent()) showStatus();
   live.forEach((update) => update());
   for (const [el, update] of fresh) {
     if (el.isConnected) update();
     else fresh.delete(el);
   }
-  if (S.screen === 'ensemble' && !S.lost && Date.now() - figures > FIGURES) {
-    figures = Date.now();
-    look();
-  }
+  if (S.ensemble && !S.lost && Date.now() - S.heard > STATUS_REFRESH) look();
 }, 1000);
 route();
 connect();

@@ -7,8 +7,10 @@ export const S = {
   about: null,
   /** How the ensemble is, as last heard. */
   ensemble: null,
-  /** Since when the server does not answer. */
-  lost: 0,
+  /** When that was heard. */
+  heard: 0,
+  /** Whether the server does not answer. */
+  lost: false,
   screen: 'ensemble',
   /** The chosen znode, server, session and recipe. */
   path: '/',
@@ -28,6 +30,11 @@ export const frame = {};
 export const live = [];
 /** The same for one element, for as long as it is in the page. @type {Map<any, () => void>} */
 export const fresh = new Map();
+
+/** A status that is older than this is shown as unknown, in ms. */
+const STATUS_AGE_MAX = 5000;
+/** Whether the status may be shown as the present one. */
+export const isCurrent = () => !S.lost && Date.now() - S.heard < STATUS_AGE_MAX;
 
 export const hasQuorum = () => S.ensemble?.verdict.level !== 'bad';
 export const isFirst = () => S.ensemble && S.ensemble.servers.length === 1 && S.ensemble.znodes !== null && S.ensemble.znodes <= 4;
@@ -70,4 +77,4 @@ export function writeButton(text, onclick, { cls = '', may = true, not = 'The AC
 
 /** One for what concerns the ensemble and no znode. */
 export const operateButton = (text, onclick, cls = '') =>
-  writeButton(text, onclick, { cls, may: !!S.about?.operates, not: 'Requires the super user, or all permissions on the root znode' });
+  writeButton(text, onclick, { cls, may: !!S.about?.operates, not: 'Requires an administrator: the super user, or an identity in quorate.administrator' });

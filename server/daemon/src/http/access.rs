@@ -9,11 +9,10 @@ use std::sync::{Arc, Mutex};
 use quorate_config::ServerConfig;
 use quorate_core::config::Auth;
 use quorate_core::front::identity;
-use quorate_core::tree::{DataTree, acl};
-use quorate_core::wire::records::{Acl, Id, perm};
+use quorate_core::tree::acl;
+use quorate_core::wire::records::Id;
 use quorate_tls::{Certificate, ClientAuth};
 use rustls::pki_types::CertificateDer;
-use tracing::warn;
 
 use super::logins::{Login, Throttle, Tokens, is_token};
 use super::query::{QueryClient, QueryError};
@@ -21,15 +20,6 @@ use super::request::Request;
 use super::{lock, origin};
 use crate::audit;
 use crate::status::four_letter::NOT_SERVING;
-
-/// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
-const LOG_TARGET: &str = "quorate_server::http::access";
-
-/// The refusal of a caller who lacks a permission on the root znode.
-pub(super) const NEEDS_ROOT: &str = "Not authorized: this needs every permission on the znode /";
-/// The refusal of a backup that would reveal protected znodes.
-pub(super) const HIDDEN_DATA: &str = "Not authorized: a backup would hold znodes that ACLs hide from this user. Use the super \
-     user, or restrict the ACL of / to the users who take backups";
 
 /// What a route requires of its caller. From `Status` on, each level includes the levels before it, other than
 /// `Console`.
@@ -47,12 +37,9 @@ pub(super) enum Requirement {
     /// The caller must meet the requirements of the client ports, because the command changes the server. From this
     /// level on, each use is audited.
     Change,
-    /// The caller needs every permission on the root znode.
-    Root,
-    /// Like `Root`, and a download must not reveal znodes that the caller may not read.
-    Snapshot,
-    /// Like `Snapshot`, but an open root ACL never gives access to znodes that the caller may not read.
-    Backup,
+    /// The caller must be an administrator, because the command reveals whole trees or the past, whatever the ACLs say,
+    /// or acts on the server. No ACL makes an administrator: any client can set that of a new ensemble's root.
+    Administrator,
     /// The caller must be the super user.
     Super,
 }
@@ -96,8 +83,6 @@ pub struct Caller {
     pub certificate: Option<String>,
     /// Why the client ports reject a certificate that this port has verified.
     rejection: Option<String>,
-    /// Whether the caller has presented a password that the server knows.
-    has_known_password: bool,
     /// The digest credentials that the caller has presented.
     pub login: Option<Login>,
     /// The identities that the same credentials give on a client port.
@@ -125,18 +110,12 @@ impl Caller {
         let certified = certificate.iter().flat_map(|subject| identity::of_transport("x509", subject, auth));
         let ids = [identity::of_address(remote.ip())].into_iter().chain(certified).collect();
         let (remote, remote_port, tls) = (remote.ip().to_canonical(), remote.port(), chain.is_some());
-        Self { remote, remote_port, local, tls, certificate, rejection, has_known_password: false, login: None, ids }
+        Self { remote, remote_port, local, tls, certificate, rejection, login: None, ids }
     }
 
     /// Whether this port has verified a certificate, even if that gives no identity.
     const fn passed_handshake(&self) -> bool {
         self.certificate.is_some() || self.rejection.is_some()
-    }
-
-    /// Whether the caller has an identity that not everyone can claim: a certificate, or a password that the server
-    /// knows.
-    pub(super) const fn is_known(&self) -> bool {
-        self.certificate.is_some() || self.has_known_password
     }
 
     /// Adds to a refusal why the caller's certificate did not count, if that is so.
@@ -161,6 +140,43 @@ impl Caller {
     /// Returns whether the caller has authenticated as the super user.
     pub fn is_super(&self) -> bool {
         acl::is_super(&self.ids)
+    }
+
+    /// Returns whether the caller is the super user, or has an identity that the configuration names.
+    pub fn is_administrator(&self, config: &ServerConfig) -> bool {
+        config.http.administrators.include(&self.ids)
+    }
+
+    /// Refuses a caller who is not an administrator.
+    pub fn check_administrator(&self, config: &ServerConfig) -> Result<(), Denial> {
+        self.check_appointed(config).map_err(|denial| self.explain(denial))
+    }
+
+    fn check_appointed(&self, config: &ServerConfig) -> Result<(), Denial> {
+        if self.is_administrator(config) {
+            return Ok(());
+        }
+        Err(self.lacks(
+            "an administrator: the super user (DigestAuthenticationProvider.superDigest), or an identity that the \
+             server's key quorate.administrator names",
+        ))
+    }
+
+    /// Returns the refusal of a caller who is not `needed`. It names the caller's identities, without a password hash.
+    fn lacks(&self, needed: &str) -> Denial {
+        let login = self.login.iter().map(|login| format!("digest:{}", audit::logged_name(&login.name)));
+        let certificate = self.certificate.iter().map(|subject| format!("x509:{subject}"));
+        let seen: Vec<String> = login.chain(certificate).chain([format!("ip:{}", self.remote)]).collect();
+        let why = format!("the caller is {}, but this needs {needed}", seen.join(" and "));
+        match self.login.is_some() || self.certificate.is_some() {
+            true => Denial::new(403, format!("Not authorized: {why}")),
+            false => Denial::new(
+                401,
+                format!(
+                    "Auth info is missing for the command: {why}. Log in, or send Authorization: digest USER:PASSWORD"
+                ),
+            ),
+        }
     }
 
     /// Refuses a caller whom no client port of this server would serve.
@@ -204,14 +220,12 @@ impl Caller {
 /// The credentials in the headers of a request.
 #[derive(PartialEq, Eq, Debug)]
 enum Credentials<'a> {
-    /// The schemes `ip` and `x509`, whose identities come from the connection itself.
-    Connection,
     Digest(&'a str),
     Token(&'a str),
 }
 
 /// Returns the credentials in a request's headers. A header that is meant for a reverse proxy, such as `Basic`, counts
-/// as none.
+/// as none. So do ZooKeeper's `ip` and `x509`, whose identities come from the connection anyway.
 fn credentials(request: &Request) -> Option<Credentials<'_>> {
     // The console sends its token in its own header, so that a proxy can use `Authorization`.
     if let Some(token) = request.header("quorate-token") {
@@ -220,34 +234,11 @@ fn credentials(request: &Request) -> Option<Credentials<'_>> {
     let header = request.header("authorization")?;
     let (scheme, data) = header.split_once(' ').map_or((header, ""), |(scheme, data)| (scheme, data.trim_start()));
     match &*scheme.to_ascii_lowercase() {
-        "ip" | "x509" => Some(Credentials::Connection),
         // HTTP Digest authentication (RFC 7616) has the same name.
         "digest" if !data.is_empty() && !data.contains("username=\"") => Some(Credentials::Digest(data)),
         "bearer" if is_token(data) => Some(Credentials::Token(data)),
         _ => None,
     }
-}
-
-fn has_every_permission(list: &[Acl<'_>], ids: &[Id<'_>], auth: &Auth) -> bool {
-    let all = [perm::READ, perm::WRITE, perm::CREATE, perm::DELETE, perm::ADMIN];
-    all.iter().all(|wanted| acl::check(list, *wanted, ids, auth))
-}
-
-/// Whether these identities have every permission on the root znode, which operations on the whole ensemble require.
-pub fn controls_root(tree: &DataTree, ids: &[Id<'_>], auth: &Auth) -> bool {
-    tree.node("/").is_some_and(|root| has_every_permission(root.acl(), ids, auth))
-}
-
-/// Returns whether a snapshot would reveal data that ACLs hide from these identities, while the root's ACL is open to
-/// everyone. A restricted root ACL counts as an explicit permission to take snapshots.
-fn snapshot_reveals_hidden_data(tree: &DataTree, ids: &[Id<'_>], auth: &Auth) -> bool {
-    controls_root(tree, &[], auth) && !tree.acls_in_use().all(|list| reveals_nothing(list, ids, auth))
-}
-
-/// Returns whether these identities may read both a znode with this ACL and the password hashes in the ACL.
-pub(super) fn reveals_nothing(list: &[Acl<'_>], ids: &[Id<'_>], auth: &Auth) -> bool {
-    let has_hashes = list.iter().any(|entry| entry.id.scheme() == "digest");
-    acl::check(list, perm::READ, ids, auth) && (!has_hashes || acl::check(list, perm::ADMIN, ids, auth))
 }
 
 /// The authentication state that all routes share.
@@ -264,7 +255,7 @@ impl Access {
         Self { config, tokens: Mutex::default(), throttle: Mutex::default(), query_client: Mutex::new(query_client) }
     }
 
-    /// Decides whether the caller may use a route. From `Need::Paths` on, it also authenticates the caller.
+    /// Decides whether the caller may use a route. From `Requirement::Paths` on, it also authenticates the caller.
     pub(super) fn authorize(&self, need: Requirement, request: &Request, caller: &mut Caller) -> Result<(), Denial> {
         self.check(need, request, caller).map_err(|denial| caller.explain(denial))
     }
@@ -280,100 +271,49 @@ impl Access {
         match need {
             Requirement::Probe | Requirement::Status => return Ok(()),
             Requirement::Console => return origin::check_console_host(&config.http.console, request, caller.remote),
-            Requirement::Paths
-            | Requirement::Change
-            | Requirement::Root
-            | Requirement::Snapshot
-            | Requirement::Backup
-            | Requirement::Super => {}
+            Requirement::Paths | Requirement::Change | Requirement::Administrator | Requirement::Super => {}
         }
         if need >= Requirement::Change && origin::is_cross_site(request) {
             return Err(origin::cross_site_denial());
         }
         // Backup scripts may use any host name, so the host check is skipped for a known password or a certificate. A
         // page that uses DNS rebinding has neither.
-        caller.has_known_password = self.authenticate(request, caller)?;
-        if !(caller.has_known_password || caller.passed_handshake()) || request.header("origin").is_some() {
+        let has_known_password = self.authenticate(request, caller)?;
+        if !(has_known_password || caller.passed_handshake()) || request.header("origin").is_some() {
             origin::check_command_host(config, request)?;
         }
-        if !caller.is_super() {
+        if !caller.is_administrator(config) {
             caller.check_client_requirements(config)?;
         } else if !caller.remote.is_loopback() {
-            // The super user needs no enforced scheme: HTTP has no SASL, and such servers need backups too.
+            // An administrator needs no enforced scheme: HTTP has no SASL, and such servers need backups too.
             caller.check_encrypted(config)?;
         }
-        if need >= Requirement::Root && credentials(request).is_none() && caller.certificate.is_none() {
-            let is_missing = request.header("authorization").is_none();
-            let why = if is_missing { "Auth info is missing for the command" } else { "Not authenticated" };
-            return Err(Denial::new(401, format!("{why}: send the header Authorization: digest USER:PASSWORD")));
-        }
         match need {
-            Requirement::Super if !caller.is_super() => {
-                let status = if caller.login.is_none() && caller.certificate.is_none() { 401 } else { 403 };
-                Err(Denial::new(status, "this command needs the super user: send Authorization: digest super:PASSWORD"))
-            }
-            Requirement::Root => self.check_root(false, caller),
-            Requirement::Snapshot => {
-                let is_download = request.parameter("streaming").is_none_or(|value| value.eq_ignore_ascii_case("true"));
-                self.check_root(is_download, caller)
-            }
-            Requirement::Backup => self.check_backup(caller),
+            Requirement::Super if !caller.is_super() => Err(caller.lacks("the super user")),
+            Requirement::Administrator => caller.check_appointed(config),
             _ => Ok(()),
         }
-    }
-
-    fn check_backup(&self, caller: &Caller) -> Result<(), Denial> {
-        let ids = Arc::clone(&caller.ids);
-        let refusal = lock(&self.query_client).query_if_serving(move |source| {
-            let (tree, auth) = (source.peer.tree(), &source.peer.config().features.auth);
-            let hidden = || snapshot_reveals_hidden_data(tree, &ids, auth).then_some(HIDDEN_DATA);
-            if controls_root(tree, &ids, auth) { hidden() } else { Some(NEEDS_ROOT) }
-        });
-        let refusal = refusal.map_err(|why| Denial { status: 503, ..why.into() })?;
-        refusal.map_or(Ok(()), |why| Err(Denial::new(403, why)))
-    }
-
-    fn check_root(&self, is_download: bool, caller: &Caller) -> Result<(), Denial> {
-        // On a server that does not restrict its clients, an open root ACL allows the download, as in ZooKeeper.
-        let is_strict = is_download && self.config.restricts_clients();
-        let ids = Arc::clone(&caller.ids);
-        let is_open = lock(&self.query_client).query_if_serving(move |source| {
-            let (tree, auth) = (source.peer.tree(), &source.peer.config().features.auth);
-            if !controls_root(tree, &ids, auth) {
-                return Err(Denial::new(403, NEEDS_ROOT));
-            }
-            if is_strict && snapshot_reveals_hidden_data(tree, &ids, auth) {
-                let why = "Not authorized: the snapshot holds znodes that ACLs hide from this user. Use the super user, or restrict the \
-                           ACL of / to the users who take backups";
-                return Err(Denial::new(403, why));
-            }
-            Ok(controls_root(tree, &[], auth))
-        })??;
-        if is_open && is_download && self.config.http.snapshots && !self.config.restricts_clients() {
-            warn!(target: LOG_TARGET,
-                "anyone can download a snapshot over HTTP, because the ACL of / grants everything to the world; restrict that ACL, or \
-                 set admin.snapshot.enabled=false"
-            );
-        }
-        Ok(())
     }
 
     /// Adds the credentials in the headers to the caller. Returns whether they are a password that the server knows.
     pub fn authenticate(&self, request: &Request, caller: &mut Caller) -> Result<bool, Denial> {
         match credentials(request) {
-            None | Some(Credentials::Connection) => Ok(false),
+            None => Ok(false),
             Some(Credentials::Digest(pair)) => self.check_password(Login::new(pair), caller),
             Some(Credentials::Token(token)) => {
                 let login = lock(&self.tokens).find(token);
                 let login = login.ok_or_else(|| Denial::new(401, "the login has expired: log in again"))?;
-                caller.add(login, &self.config.peer.features.auth);
-                Ok(caller.is_super())
+                let auth = &self.config.peer.features.auth;
+                let is_known =
+                    self.config.http.administrators.include(&identity::of_digest(login.auth.as_bytes(), auth));
+                caller.add(login, auth);
+                Ok(is_known)
             }
         }
     }
 
     /// Adds digest credentials to the caller, and returns whether they are known. ZooKeeper has no list of users and
-    /// accepts any password, so credentials count as known if they are the super user's or appear in an ACL.
+    /// accepts any password, so credentials count as known if they are an administrator's or appear in an ACL.
     fn check_password(&self, login: Login, caller: &mut Caller) -> Result<bool, Denial> {
         let auth = &self.config.peer.features.auth;
         if !auth.digest {
@@ -383,7 +323,7 @@ impl Access {
         let hash = ids.last().map(|id| id.id().rsplit(':').next().unwrap_or_default().to_owned()).unwrap_or_default();
         let mut throttle = lock(&self.throttle);
         throttle.check(caller.remote)?;
-        let is_known = acl::is_super(&ids)
+        let is_known = self.config.http.administrators.include(&ids)
             || lock(&self.query_client).ask(move |source| ids.iter().any(|id| source.peer.tree().names(id)))?;
         if !is_known {
             throttle.failed(caller.remote, &hash);
@@ -426,7 +366,7 @@ mod tests {
     fn headers_for_proxies_are_ignored() {
         let token = "0123456789abcdef0123456789abcdef";
         for (header, want) in [
-            ("IP 10.0.0.1", Some(Credentials::Connection)),
+            ("IP 10.0.0.1", None),
             ("Digest  ops:two words", Some(Credentials::Digest("ops:two words"))),
             (&*format!("bearer {token}"), Some(Credentials::Token(token))),
             ("Bearer a.web.token", None),

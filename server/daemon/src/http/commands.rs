@@ -6,7 +6,7 @@ use quorate_config::ServerConfig;
 use quorate_support::process;
 
 use super::BoundPorts;
-use super::access::{Caller, Denial, Requirement};
+use super::access::{Denial, Requirement};
 use super::feed::{self, Feeds};
 use super::handlers::{self as a, CommandError, CommandResult};
 use super::json::{Fields, Json, fields};
@@ -33,8 +33,7 @@ pub(super) struct Context<'a> {
     pub(super) query_client: &'a mut QueryClient,
     pub(super) request: &'a Request,
     pub(super) snapshot_limit: &'a mut SnapshotRateLimit,
-    /// The bound client ports, or `None` if the program that embeds the server does not report them.
-    pub(super) ports: Option<&'a BoundPorts>,
+    pub(super) ports: &'a BoundPorts,
 }
 
 /// The outcome of running a command.
@@ -68,7 +67,7 @@ pub(super) struct Command {
     run: Run,
 }
 
-type OpenStream = fn(&Arc<Feeds>, &Request, &Caller) -> Result<Response, Denial>;
+type OpenStream = fn(&Arc<Feeds>, &Request) -> Result<Response, Denial>;
 
 type Run = fn(&mut Context<'_>) -> CommandResult;
 
@@ -115,9 +114,9 @@ impl Command {
 
 /// All admin commands, sorted by name.
 static COMMANDS: &[Command] = &[
-    command("backup_completed", &[], Requirement::Backup, backup_reports::completed).post(),
-    command("backup_failed", &[], Requirement::Backup, backup_reports::failed).post(),
-    streaming("changes", Requirement::Paths, feed::changes),
+    command("backup_completed", &[], Requirement::Administrator, backup_reports::completed).post(),
+    command("backup_failed", &[], Requirement::Administrator, backup_reports::failed).post(),
+    streaming("changes", Requirement::Administrator, feed::changes),
     in_console("clients", &[], Requirement::Status),
     in_console("condition", &[], Requirement::Status),
     command("configuration", &["conf", "config"], Requirement::Status, a::configuration),
@@ -142,18 +141,18 @@ static COMMANDS: &[Command] = &[
     command("observers", &["obsr"], Requirement::Status, a::observers),
     command("ready", &[], Requirement::Probe, a::ready),
     command("resolve", &[], Requirement::Super, resolve::resolve).post(),
-    in_console("restore", &["rest"], Requirement::Super).post(),
+    in_console("restore", &["rest"], Requirement::Administrator).post(),
     command("ruok", &[], Requirement::Probe, a::ruok),
-    command("scrub", &[], Requirement::Root, a::scrub).post(),
+    command("scrub", &[], Requirement::Administrator, a::scrub).post(),
     command("server_stats", &["srvr"], Requirement::Status, a::server_stats),
     command("set_trace_mask", &["stmk"], Requirement::Change, a::set_trace_mask),
-    command("shed_connections", &["shed"], Requirement::Root, shed::shed_connections).post_with_body(),
-    command("snapshot", &["snap"], Requirement::Snapshot, a::snapshot),
+    command("shed_connections", &["shed"], Requirement::Administrator, shed::shed_connections).post_with_body(),
+    command("snapshot", &["snap"], Requirement::Administrator, a::snapshot),
     command("stat_reset", &["srst"], Requirement::Change, a::reset_stats),
     command("stats", &["stat"], Requirement::Status, a::stats).listing(),
     command("system_properties", &["sysp"], Requirement::Status, a::system_properties),
     in_console("top", &[], Requirement::Paths),
-    streaming("transactions", Requirement::Backup, feed::transactions),
+    streaming("transactions", Requirement::Administrator, feed::transactions),
     command("voting_view", &[], Requirement::Status, a::voting_view),
     command("watch_summary", &["wchs"], Requirement::Status, a::watch_summary).listing(),
     paths("watches", &["wchc"], Subject::WatchesBySession),

@@ -71,7 +71,7 @@ fn client_port_problem(c: &Context<'_>, addresses: &[ListenAddress]) -> Option<S
     if addresses.is_empty() {
         return Some("no client port is configured: set clientPort, or secureClientPort with a key store".to_owned());
     }
-    let closed = addresses.iter().find(|address| c.ports.is_some_and(|bound| !bound.has(address.port)))?;
+    let closed = addresses.iter().find(|address| !c.ports.has(address.port))?;
     Some(format!("client port {closed} is not open yet"))
 }
 

@@ -23,7 +23,6 @@ mod route;
 mod serve;
 mod shed;
 mod snapshot;
-mod stream;
 mod transport;
 
 use std::fmt;
@@ -40,7 +39,7 @@ use quorate_support::logging;
 use tokio::sync::oneshot;
 use tracing::{info, warn};
 
-pub use self::access::{Access, Caller, Denial, controls_root};
+pub use self::access::{Access, Caller, Denial};
 pub use self::body::{Sink, Upload};
 pub use self::commands::format_response;
 pub use self::logins::{Login, token};
@@ -50,12 +49,8 @@ pub use self::request::{Content, Request, Response};
 pub use self::route::{ConsoleHandler, Exchange};
 use self::route::{Router, Site};
 use self::serve::Listener;
-pub use self::stream::Stream;
 use crate::host::Query;
 use crate::status::listing::RunningQuery;
-
-/// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
-const LOG_TARGET: &str = "quorate_server::http";
 
 /// The capacity of the query queue. It holds one query from each connection, plus queries that timed out and are still
 /// queued.
@@ -96,28 +91,13 @@ impl fmt::Display for BindError {
 
 impl std::error::Error for BindError {}
 
-/// Takes over some connections of the admin port, for a program that embeds the server. It must authorise their
-/// requests itself.
-pub trait ConnectionHandler: Send {
-    /// Returns whether this handler serves the path, which is given without its query string.
-    fn takes(&self, path: &str) -> bool;
-    /// Takes over the connection, with the bytes that were already read from it. This method must not block.
-    fn take(&self, stream: Stream, read: Vec<u8>);
-    /// Returns the pages that the admin server itself serves for this handler. Only the console has any.
-    #[doc(hidden)]
-    fn console(&self) -> Option<Box<dyn ConsoleHandler>> {
-        None
-    }
-}
-
 /// The HTTP ports of a server, after they are bound and before they are served.
 pub struct Listeners {
     listeners: Vec<Listener>,
     queries: SyncSender<Query>,
     running: RunningQuery,
-    handler: Option<Box<dyn ConnectionHandler>>,
     console: Option<Box<dyn ConsoleHandler>>,
-    ports: Option<Arc<BoundPorts>>,
+    ports: Arc<BoundPorts>,
 }
 
 /// Binds the HTTP ports of a configuration, and creates the queue for queries to the server's thread.
@@ -139,12 +119,12 @@ pub fn open(config: &ServerConfig) -> io::Result<(Listeners, Receiver<Query>)> {
                 let port = sockets[0].local_addr()?.port();
                 let address = Bind { host: bind.host.clone(), port };
                 match site {
-                    Site::Admin => info!(target: LOG_TARGET,
+                    Site::Admin => info!(
                         "Started AdminServer on address {}, port {port} and command URL {}",
                         bind.host.as_deref().unwrap_or("0.0.0.0"),
                         http.commands
                     ),
-                    Site::Metrics => info!(target: LOG_TARGET, "serving Prometheus metrics at {address}/metrics"),
+                    Site::Metrics => info!("serving Prometheus metrics at {address}/metrics"),
                 }
                 listeners.extend(sockets.into_iter().map(|listener| Listener { site, tls: tls.clone(), listener }));
             }
@@ -153,13 +133,13 @@ pub fn open(config: &ServerConfig) -> io::Result<(Listeners, Receiver<Query>)> {
                 if *named {
                     return Err(io::Error::new(e.kind(), BindError(what)));
                 }
-                warn!(target: LOG_TARGET, "{what}; starting without this port");
+                warn!("{what}; starting without this port");
             }
         }
     }
     let (queries, receiver) = sync_channel(QUERY_QUEUE_CAPACITY);
     Ok((
-        Listeners { listeners, queries, running: RunningQuery::default(), handler: None, console: None, ports: None },
+        Listeners { listeners, queries, running: RunningQuery::default(), console: None, ports: Arc::default() },
         receiver,
     ))
 }
@@ -193,15 +173,9 @@ impl Listeners {
         self.running.clone()
     }
 
-    /// Adds a handler that takes over some connections of the admin port.
-    #[must_use]
-    pub fn beside(self, handler: Box<dyn ConnectionHandler>) -> Self {
-        Self { console: handler.console().or(self.console), handler: Some(handler), ..self }
-    }
-
     /// Adds the console, if there is one, and the ports that `/commands/ready` checks.
     pub fn with(self, console: Option<Box<dyn ConsoleHandler>>, ports: Arc<BoundPorts>) -> Self {
-        Self { console: console.or(self.console), ports: Some(ports), ..self }
+        Self { console, ports, ..self }
     }
 
     /// Starts serving HTTP requests about the server that `remote` controls. Returns `None` if no port is bound.
@@ -209,14 +183,14 @@ impl Listeners {
         if self.listeners.is_empty() {
             return Ok(None);
         }
-        let (sid, console, ports) = (config.peer.sid, self.console.take(), self.ports.take());
+        let (sid, console, ports) = (config.peer.sid, self.console.take(), Arc::clone(&self.ports));
         let router = Router::new(config, self.query_client(remote), console, ports);
         let (stop, stopped) = oneshot::channel();
         let (report, started) = sync_channel(1);
         // The runtime lives on its own thread only, because the caller may be inside another one.
         let thread = thread::Builder::new().name("http".to_owned()).spawn(move || {
             logging::set_thread_id(sid);
-            match serve::runtime(self.listeners, router, self.handler) {
+            match serve::runtime(self.listeners, router) {
                 Ok(runtime) => {
                     let _ = report.send(Ok(()));
                     let _ = runtime.block_on(stopped);

@@ -69,7 +69,7 @@ pub(super) struct Router {
     pub(super) memory: Arc<Account>,
     access: Access,
     console: Option<Box<dyn ConsoleHandler>>,
-    ports: Option<Arc<BoundPorts>>,
+    ports: Arc<BoundPorts>,
     commands: Mutex<Lane>,
     /// Listings have their own lane, so that other commands and the metrics do not queue behind them.
     listings: Mutex<Lane>,
@@ -83,7 +83,7 @@ impl Router {
         config: Arc<ServerConfig>,
         probes: QueryClient,
         console: Option<Box<dyn ConsoleHandler>>,
-        ports: Option<Arc<BoundPorts>>,
+        ports: Arc<BoundPorts>,
     ) -> Self {
         let lane = || Mutex::new(Lane::new(&probes));
         let access = Access::new(Arc::clone(&config), probes.fork());
@@ -151,7 +151,7 @@ impl Router {
             }
         }
         let (response, has_failed) = match (command.stream, self.console.as_ref().filter(|_| command.in_console)) {
-            (Some(open), _) => match open(&self.feeds, &request, &caller) {
+            (Some(open), _) => match open(&self.feeds, &request) {
                 Ok(stream) => (stream, false),
                 Err(denial) => (commands::error_response(denial.status, command.name, &denial.why).into(), true),
             },
@@ -182,7 +182,7 @@ impl Router {
         let shared = if command.is_listing { &self.listings } else { &self.commands };
         let mut lane = lock(if command.need == Requirement::Probe { &own } else { shared });
         let Lane { query_client, snapshot_limit } = &mut *lane;
-        let (config, ports) = (&*self.config, self.ports.as_deref());
+        let (config, ports) = (&*self.config, &*self.ports);
         commands::run(command, &mut Context { config, query_client, request, snapshot_limit, ports })
     }
 
@@ -211,6 +211,6 @@ fn send_file(mut file: SnapshotFile, sink: &Sink) {
 }
 
 /// Returns the rest of a path that is `root` or lies below it.
-fn below<'a>(path: &'a str, root: &str) -> Option<&'a str> {
+pub(super) fn below<'a>(path: &'a str, root: &str) -> Option<&'a str> {
     path.strip_prefix(root).filter(|rest| rest.is_empty() || rest.starts_with('/'))
 }

@@ -29,11 +29,11 @@ use tokio::time::{sleep, timeout};
 use super::access::Caller;
 use super::body::{CHUNK_BYTES, Chunks, Download, Sink, Upload};
 use super::commands::error_response;
+use super::lock;
 use super::pool::{CONNECTIONS_MAX, Phase, Pool, Slot};
 use super::request::{CommandResponse, Content, Request, Response, TEXT};
 use super::route::{Router, Site};
 use super::transport::Transport;
-use super::{ConnectionHandler, lock};
 use crate::memory::Reservation;
 
 /// The maximum size of a request line and its headers, in bytes. It allows for the large cookies that proxies pass on.
@@ -72,18 +72,13 @@ impl<B: AsRef<[u8]>> AsRef<[u8]> for Unsent<B> {
 /// What all connections share.
 struct Server {
     router: Router,
-    handler: Option<Mutex<Box<dyn ConnectionHandler>>>,
     pool: Arc<Pool>,
     next_id: AtomicU64,
     spellings: Extensions,
 }
 
 /// Builds a runtime that serves these ports for as long as a thread drives it.
-pub(super) fn runtime(
-    listeners: Vec<Listener>,
-    router: Router,
-    handler: Option<Box<dyn ConnectionHandler>>,
-) -> io::Result<Runtime> {
+pub(super) fn runtime(listeners: Vec<Listener>, router: Router) -> io::Result<Runtime> {
     let sid = router.config.peer.sid;
     let runtime = runtime::Builder::new_current_thread()
         .enable_io()
@@ -96,8 +91,8 @@ pub(super) fn runtime(
         .on_thread_start(move || logging::set_thread_id(sid))
         .build()?;
     runtime.block_on(async {
-        let (handler, spellings) = (handler.map(Mutex::new), spellings().await?);
-        let server = Arc::new(Server { router, handler, pool: Arc::default(), next_id: AtomicU64::new(0), spellings });
+        let spellings = spellings().await?;
+        let server = Arc::new(Server { router, pool: Arc::default(), next_id: AtomicU64::new(0), spellings });
         for Listener { site, tls, listener } in listeners {
             tokio::spawn(Arc::clone(&server).accept(site, tls, TcpListener::from_std(listener)?));
         }
@@ -154,19 +149,12 @@ impl Server {
         let (idle, local) = (self.router.config.http.idle, socket.local_addr()?);
         let opening = async {
             let mut transport = Transport::open(socket, tls.as_ref(), Arc::clone(&slot), idle).await?;
-            let line = transport.peek_line(HEAD_MAX).await?;
-            io::Result::Ok((transport, line))
+            let has_line = transport.has_line_within(HEAD_MAX).await?;
+            io::Result::Ok((transport, has_line))
         };
-        let (mut transport, line) = timeout(idle, opening).await??;
+        let (mut transport, has_line) = timeout(idle, opening).await??;
         let lacks_tls = tls.is_some_and(|tls| tls.only) && !transport.is_tls();
-        if let Some(line) = line {
-            if let Some(handler) = self.handler.as_ref().filter(|_| site == Site::Admin && !lacks_tls)
-                && lock(handler).takes(line.split([' ', '?']).nth(1).unwrap_or_default())
-            {
-                let (stream, read) = transport.detach()?;
-                lock(handler).take(stream, read);
-                return Ok(());
-            }
+        if has_line {
             let caller = Caller::new(remote, local, transport.certificates(), &self.router.config);
             let service = service_fn(|request| {
                 Arc::clone(&self).respond(site, lacks_tls, request, caller.clone(), Arc::clone(&slot))
@@ -196,9 +184,7 @@ impl Server {
             .half_close(true)
             .title_case_headers(true)
             // Queues large bodies in place of copying them.
-            .writev(true)
-            // An embedding program's handler can take over a connection only at its first request.
-            .keep_alive(self.handler.is_none());
+            .writev(true);
         builder
     }
 

@@ -20,9 +20,6 @@ use super::request::CommandResponse;
 use crate::host::AdminAction;
 use crate::metrics::Counter;
 
-/// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
-const LOG_TARGET: &str = "quorate_server::http::snapshot";
-
 /// The shortest and longest interval between two checks of whether the snapshot is finished.
 const POLL_INTERVAL_RANGE: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(500)];
 
@@ -114,7 +111,10 @@ impl PendingSnapshot {
     }
 
     fn done(&self, zxid: Zxid, file: File, left: u64) -> Progress {
-        info!(target: LOG_TARGET, "snapshot {zxid} requested over HTTP is ready: {left} bytes, took {} ms", self.began.elapsed().as_millis());
+        info!(
+            "snapshot {zxid} requested over HTTP is ready: {left} bytes, took {} ms",
+            self.began.elapsed().as_millis()
+        );
         let headers = format!("last_zxid: {zxid}\r\nsnapshot_size: {left}\r\n");
         let answer = json(200, "snapshot", Vec::new(), Json::Null);
         if self.streaming {
@@ -128,7 +128,7 @@ impl PendingSnapshot {
 }
 
 fn failed(query_client: &mut QueryClient, why: &str) -> Progress {
-    warn!(target: LOG_TARGET, "snapshot requested over HTTP failed: {why}");
+    warn!("snapshot requested over HTTP failed: {why}");
     let _ = query_client.ask_and_do(AdminAction::Count(Counter::SnapshotErrorCount), |_| ());
     Progress::Done(error_response(500, "snapshot", why), None)
 }

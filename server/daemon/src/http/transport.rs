@@ -17,7 +17,6 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use super::pool::{Phase, Slot};
-use super::stream::Stream;
 
 /// The first byte of every TLS connection. No HTTP request begins with it.
 const HANDSHAKE: u8 = 0x16;
@@ -70,8 +69,8 @@ impl Transport {
         Some(stream.get_ref().1.peer_certificates().unwrap_or_default())
     }
 
-    /// Returns the first line without consuming it; `None` if `apply_write_timeout` bytes contain no line end.
-    pub(super) async fn peek_line(&mut self, limit: usize) -> io::Result<Option<String>> {
+    /// Returns whether the first line ends within `limit` bytes, without consuming it.
+    pub(super) async fn has_line_within(&mut self, limit: usize) -> io::Result<bool> {
         let (mut bytes, mut chunk) = (Vec::new(), [0; 4096]);
         while bytes.len() < limit {
             let count = self.read(&mut chunk).await?;
@@ -80,24 +79,11 @@ impl Transport {
             }
             bytes.extend_from_slice(&chunk[..count]);
             if chunk[..count].contains(&b'\n') {
-                let line = String::from_utf8_lossy(&bytes).lines().next().map(str::to_owned);
                 self.ahead = bytes.into();
-                return Ok(line);
+                return Ok(true);
             }
         }
-        Ok(None)
-    }
-
-    /// Detaches the connection from the runtime, with the bytes that were read ahead.
-    pub(super) fn detach(self) -> io::Result<(Stream, Vec<u8>)> {
-        let stream = match self.socket {
-            Socket::Plain(socket) => Stream::plain(socket.into_std()?),
-            Socket::Tls(stream) => {
-                let (socket, session) = stream.into_inner();
-                Stream::secured(socket.into_std()?, session)
-            }
-        };
-        Ok((stream, self.ahead.into()))
+        Ok(false)
     }
 
     fn socket(&mut self) -> Pin<&mut dyn Duplex> {

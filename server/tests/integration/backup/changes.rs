@@ -2,17 +2,14 @@
 
 use std::fs;
 
-use quorate_core::wire::client::Request;
-use quorate_core::wire::records::{Acl, perm};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use super::{assert_fails, command, create_hidden, delete, foreign_acl, json_lines, set, spawn, standalone};
+use super::{BY_SUPER, assert_fails, command, create_hidden, delete, json_lines, set, spawn, standalone};
 use crate::files::fixtures::{ALICE, Log, snapshot};
+use crate::http::console::{OPS_ADMINISTERS, request_to};
 use crate::http::process::{Client, Server};
-use crate::http::protocol::read_until;
-use crate::support::requests::set_acl;
-use crate::support::{TempDir, send, wait_until};
+use crate::support::{TempDir, wait_until};
 
 fn changes(server: &Server, arguments: &[&str]) -> Vec<Value> {
     json_lines(&command([server], &["changes", "--no-follow"]).args(arguments).output().unwrap())
@@ -42,75 +39,26 @@ fn changes_are_filtered_by_path_and_start_at_a_zxid() {
     assert_eq!(changes(&server, &["--from", zxid, "--path", "/app/"]), all[1..]);
     assert_eq!(changes(&server, &["--after", zxid]), all[2..]);
     assert_eq!(changes(&server, &[]), Vec::<Value>::new());
-    assert_eq!(server.command("changes").1["zxid"], all[5]["zxid"]);
-    assert_eq!(server.command("changes?after=x").0, 400);
-    assert_eq!(server.command("changes?after=0x99").0, 503);
+    let ask = |query: &str| request_to(server.admin(), &format!("GET /commands/changes{query}"), BY_SUPER, "");
+    assert_eq!(ask("").2["zxid"], all[5]["zxid"]);
+    assert_eq!((ask("?after=x").0, ask("?after=0x99").0), (400, 503));
 }
 
 #[test]
-fn changes_are_filtered_by_the_acl_then_and_now() {
+fn an_administrator_sees_every_change_and_others_see_none() {
     let dir = TempDir::new("changes-acl");
-    let server = standalone(&dir, 1, "");
+    let server = standalone(&dir, 1, OPS_ADMINISTERS);
     let mut client = Client::connect(server.client);
-    create_hidden(&mut client, "/old");
-    // From here on, only a snapshot shows that /old is protected.
-    let start = super::back_up(&server, &dir.file("backup"), &[])["zxid"].as_str().unwrap().to_owned();
-    client.call(&delete("/old"));
-    create_hidden(&mut client, "/deleted");
-    client.call(&delete("/deleted"));
-    client.create("/deleted", b"open again", 0);
-    client.create("/locked-later", b"secret", 0);
-    client.call(&set_acl("/locked-later", foreign_acl()));
-    for after in ["0", &start] {
-        assert_eq!(summaries(&changes(&server, &["--after", after, "--login", "some:one"])), ["create /deleted"]);
-    }
-    assert_eq!(changes(&server, &["--after", &start]).len(), 6);
+    create_hidden(&mut client, "/hidden");
+    client.call(&delete("/hidden"));
+    let seen = changes(&server, &["--after", "0", "--login", "ops:secret"]);
+    assert_eq!(summaries(&seen), ["create /hidden", "delete /hidden"]);
+    assert_fails(command([&server], &["changes", "--login", "some:one"]), 1, "needs an administrator");
 
     let closed = standalone(&dir, 2, "admin.snapshot.enabled=false\n");
     assert_fails(command([&closed], &["changes"]), 1, "admin.snapshot.enabled=false");
-    let served = command([&closed, &server], &["changes", "--no-follow", "--after", &start]).output().unwrap();
-    assert_eq!(json_lines(&served).len(), 6);
-}
-
-#[test]
-fn changes_reveal_only_what_listing_would() {
-    let dir = TempDir::new("changes-listing");
-    let server = standalone(&dir, 1, "");
-    let mut client = Client::connect(server.client);
-    client.call(&Request::Auth { scheme: Some("digest".into()), auth: Some(super::SUPER.as_bytes()) });
-    create_hidden(&mut client, "/closed");
-    for path in ["/closed/a", "/closed/a/b", "/later", "/later/a", "/gone", "/gone/a", "/reopened", "/open"] {
-        client.create(path, b"", 0);
-    }
-    ["/later", "/gone", "/reopened"].into_iter().for_each(|path| _ = client.call(&set_acl(path, foreign_acl())));
-    client.call(&set("/reopened", b"while closed"));
-    client.call(&set_acl("/reopened", vec![Acl::world(perm::ALL)]));
-    ["/gone/a", "/gone", "/open"].into_iter().for_each(|path| _ = client.call(&delete(path)));
-    client.create("/gone", b"", 0);
-    let seen = |path: &str| summaries(&changes(&server, &["--after", "0", "--path", path, "--login", "some:one"]));
-    assert_eq!(seen("/"), ["create /reopened", "create /open", "setACL /reopened", "delete /open", "create /gone"]);
-    assert!(seen("/closed").is_empty());
-    // A client that knows this path can read it, and list its children.
-    assert_eq!(seen("/closed/a"), ["create /closed/a", "create /closed/a/b"]);
-    client.call(&set_acl("/", foreign_acl()));
-    assert!(seen("/").is_empty());
-}
-
-#[test]
-fn anonymous_streams_leave_places_for_known_users() {
-    let dir = TempDir::new("changes-places");
-    let server = standalone(&dir, 1, "");
-    let open = |headers: &str| {
-        let mut stream =
-            send(server.admin(), format!("GET /commands/changes?after=0 HTTP/1.1\r\nHost: localhost\r\n{headers}\r\n"));
-        (read_until(&mut stream, "\r\n\r\n").starts_with("HTTP/1.1 200 "), stream)
-    };
-    let mut held = Vec::new();
-    wait_until("a refusal", || {
-        held.push(open("Authorization: digest unknown:user\r\n"));
-        held.len() > 16 && held.last().is_some_and(|(is_open, _)| !is_open)
-    });
-    assert!(open(&format!("Authorization: digest {}\r\n", super::SUPER)).0);
+    let served = command([&closed, &server], &["changes", "--no-follow", "--after", "0"]).output().unwrap();
+    assert_eq!(json_lines(&served), seen);
 }
 
 #[test]
@@ -124,7 +72,7 @@ fn streams_take_turns_with_large_transactions() {
     std::thread::scope(|scope| {
         for _ in 0..3 {
             scope.spawn(|| {
-                let lines = changes(&server, &["--after", "0", "--login", "some:one"]);
+                let lines = changes(&server, &["--after", "0"]);
                 assert_eq!(summaries(&lines), ["create /0", "create /1", "create /2"]);
                 assert!(lines.iter().all(|line| line["data"] == *value));
             });

@@ -75,7 +75,7 @@ fn a_copy_of_a_standalone_server_is_another_history() {
     (0..5).for_each(|n| client.create(&format!("/{n}"), b"", 0));
     assert_fails(command([&copy], &["backup", &destination]), 1, "another history");
     // Without its log, the copy has the same identity and the same first transaction.
-    assert_eq!(crate::http::process::fetch(copy.admin(), "/commands/snapshot", "Authorization: ip\r\n").0, 200);
+    assert_eq!(crate::http::process::fetch(copy.admin(), "/commands/snapshot", super::BY_SUPER).0, 200);
     copy.child.kill_and_wait();
     let is_old = |path: &PathBuf| *path != newest(&dir.file("data2/version-2"), "snapshot.");
     let old: Vec<PathBuf> = contents(&dir.file("data2/version-2")).into_keys().filter(is_old).collect();

@@ -20,7 +20,7 @@ const UNPRIVILEGED_UID: u32 = 65534;
 
 /// Stops a server after it has taken a snapshot.
 fn stop_with_snapshot(mut server: Server) {
-    assert_eq!(fetch(server.admin(), "/commands/snapshot", "Authorization: ip\r\n").0, 200);
+    assert_eq!(fetch(server.admin(), "/commands/snapshot", super::BY_SUPER).0, 200);
     server.child.kill_and_wait();
 }
 

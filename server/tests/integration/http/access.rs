@@ -10,10 +10,10 @@ use quorate_core::wire::records::{Acl, Id, perm};
 use serde_json::Value;
 use socket2::{Domain, Socket, Type};
 
-use crate::http::console::{OPS, api, await_log, request_on, request_to};
-use crate::http::process::{Client, Server};
+use crate::http::console::{OPS, OPS_ADMINISTERS, api, await_log, request_on, request_to};
+use crate::http::process::{Client, LOCAL_ADMINISTRATOR, Server};
 use crate::http::protocol::read_until;
-use crate::support::requests::{delete, set_acl};
+use crate::support::requests::{delete, set, set_acl};
 use crate::support::{TempDir, eventually, quorate, send};
 
 /// The password is `secret`.
@@ -28,7 +28,8 @@ fn start(label: &str, lines: &str) -> (TempDir, Server) {
 
 /// Runs an admin command and returns its HTTP status.
 fn command(server: &Server, name: &str, headers: &str) -> u16 {
-    let method = if name.starts_with("restore") { "POST" } else { "GET" };
+    let is_post = ["restore", "scrub", "shed", "backup_"].iter().any(|start| name.starts_with(start));
+    let method = if is_post { "POST" } else { "GET" };
     request_to(server.admin(), &format!("{method} /commands/{name}"), headers, "").0
 }
 
@@ -56,8 +57,43 @@ fn from_elsewhere(server: &Server) -> TcpStream {
 }
 
 #[test]
+fn whole_trees_and_the_past_need_an_administrator() {
+    let (_dir, server) =
+        start("access-administrators", &format!("{OPS_ADMINISTERS}quorate.administrator.2=ip:127.0.0.5\n"));
+    let mut client = Client::connect(server.client);
+    for path in ["/changed", "/deleted"] {
+        client.create(path, b"first", 0);
+    }
+    client.call(&set("/changed", b"second"));
+    client.call(&delete("/deleted"));
+    let commands =
+        ["snapshot", "snap?streaming=false", "transactions", "changes?after=0&follow=false", "backup_failed", "scrub"];
+    let pages = ["deleted?path=/", "undelete?path=/deleted", "versions?path=/changed", "value?path=/changed&version=0"];
+    let statuses = |who: &str| {
+        let of_pages = pages.map(|page| api(&server, "GET", page, who, "").0);
+        commands.map(|name| command(&server, name, who)).into_iter().chain(of_pages).collect::<Vec<_>>()
+    };
+    for (who, want) in [("", 401), (IP, 401), (EVE, 403), (OPS, 200), (SUPER, 200)] {
+        assert_eq!(statuses(who), [want; 10], "{who}");
+    }
+    assert_eq!(["restore", "shed", "backup_completed"].map(|name| command(&server, name, EVE)), [403; 3]);
+    assert_eq!([EVE, OPS].map(|who| command(&server, "restore?path=/a", who)), [403, 400]);
+    assert_eq!(request_on(from_elsewhere(&server), "GET /commands/snapshot", "", "").0, 200);
+
+    // Any client can take the root of a new ensemble for itself.
+    restrict(&mut client, "/", "digest", &digest_id(b"eve:x", DigestAlgorithm::Sha1));
+    assert_eq!(statuses(EVE), [403; 10]);
+    let refusal = request_to(server.admin(), "GET /commands/snapshot", EVE, "").2["error"].to_string();
+    assert!(refusal.contains("digest:eve and ip:127.0.0.1") && refusal.contains("quorate.administrator"), "{refusal}");
+
+    let (_dir, unchecked) = start("access-skipped", "skipACL=yes\n");
+    assert_eq!(command(&unchecked, "changes", EVE), 403);
+}
+
+#[test]
 fn enforced_authentication_covers_http() {
-    let (_dir, server) = start("access-enforced", "enforce.auth.enabled=true\nenforce.auth.schemes=digest\n");
+    let (_dir, server) =
+        start("access-enforced", &format!("{OPS_ADMINISTERS}enforce.auth.enabled=true\nenforce.auth.schemes=digest\n"));
     let mut client = logged_in(&server);
     client.create("/db", b"password", 0);
     client.create("/alive", b"", 1);
@@ -71,10 +107,10 @@ fn enforced_authentication_covers_http() {
     }
     assert_eq!(api(&server, "GET", "live?path=/", "", "").0, 401);
 
-    // Any password passes enforce.auth, so an open root must not hand out protected znodes.
+    // Any password passes enforce.auth, but makes no administrator.
     assert_eq!([EVE, OPS, SUPER].map(|who| command(&server, "snapshot", who)), [403, 200, 200]);
     assert_eq!((command(&server, "dump", EVE), command(&server, "srst", EVE)), (200, 200));
-    assert_eq!((command(&server, "restore", OPS), command(&server, "restore?path=/app", SUPER)), (403, 400));
+    assert_eq!((command(&server, "restore", EVE), command(&server, "restore?path=/app", SUPER)), (403, 400));
     assert_eq!(api(&server, "GET", "value?path=/db", OPS, "").2, "password");
     await_log(&server, "user=eve\tip=127.0.0.1\toperation=admin.snapshot\tresult=failure");
     await_log(&server, "user=ops\tip=127.0.0.1\toperation=admin.snapshot\tresult=success");
@@ -87,7 +123,8 @@ fn enforced_authentication_covers_http() {
 
 #[test]
 fn cross_site_requests_are_rejected() {
-    let (_dir, server) = start("access-origin", "quorate.console.hosts=zk1.example.com\n");
+    let (_dir, server) =
+        start("access-origin", &format!("{LOCAL_ADMINISTRATOR}quorate.console.hosts=zk1.example.com\n"));
     let foreign = "Host: other.example:8080\r\n";
     let rebound = format!("{foreign}Origin: http://other.example:8080\r\n");
     for (name, headers, want) in [
@@ -200,7 +237,8 @@ fn check_warns_of_an_open_admin_port() {
     let dir = TempDir::new("access-check");
     let file = dir.join("zoo.cfg");
     for (lines, warns) in [
-        ("", true),
+        ("", false),
+        ("admin.enableServer=true\n", true),
         ("admin.serverAddress=127.0.0.1\nenforce.auth.enabled=true\nenforce.auth.schemes=digest\n", true),
         ("admin.serverAddress=127.0.0.1\n", false),
         ("admin.enableServer=false\n", false),
@@ -209,5 +247,6 @@ fn check_warns_of_an_open_admin_port() {
         let output = quorate().arg("check").arg(&file).output().unwrap();
         let text = String::from_utf8(output.stdout).unwrap();
         assert_eq!((output.status.success(), text.contains("warning: the admin server")), (true, warns), "{text}");
+        assert_eq!(text.contains("on other machines do not reach it"), lines.is_empty(), "{text}");
     }
 }

@@ -39,6 +39,8 @@ pub(crate) fn await_log(server: &Server, line: &str) {
 }
 
 pub(crate) const OPS: &str = "Authorization: digest ops:secret\r\n";
+/// The configuration line that makes that user an administrator.
+pub(crate) const OPS_ADMINISTERS: &str = "quorate.administrator.ops=digest:ops:w4PIv8/Wzcq4qj4/MfEQ8pvUSS4=\n";
 
 #[test]
 fn console_enforces_znode_acls() {
@@ -107,27 +109,27 @@ fn console_enforces_znode_acls() {
 
 #[test]
 fn earlier_versions_come_from_the_log() {
-    let (_dir, server) = Server::in_new_dir("console-versions", "");
+    let (_dir, server) = Server::in_new_dir("console-versions", OPS_ADMINISTERS);
     let mut client = Client::connect(server.client);
     client.create("/a", b"zero", 0);
     client.call(&set("/a", b"one"));
     client.call(&set("/a", b"two"));
     let versions = || {
-        let response = api(&server, "GET", "versions?path=/a", "", "").2;
+        let response = api(&server, "GET", "versions?path=/a", OPS, "").2;
         response["versions"].as_array().unwrap().iter().map(|v| v["version"].as_i64().unwrap()).collect::<Vec<_>>()
     };
     assert_eq!(versions(), [2, 1, 0]);
-    assert_eq!(api(&server, "GET", "value?path=/a&version=1", "", "").2, "one");
+    assert_eq!(api(&server, "GET", "value?path=/a&version=1", OPS, "").2, "one");
     // Versions written under an earlier ACL are hidden, because that ACL may have been stricter.
     client.call(&set_acl("/a", vec![Acl::world(perm::READ | perm::WRITE)]));
     client.call(&set("/a", b"three"));
     assert_eq!(versions(), [3]);
-    assert_eq!(api(&server, "GET", "value?path=/a&version=1", "", "").0, 404);
+    assert_eq!(api(&server, "GET", "value?path=/a&version=1", OPS, "").0, 404);
 }
 
 #[test]
-fn admin_actions_need_all_permissions_on_the_root() {
-    let (_dir, server) = Server::in_new_dir("console-sessions", "audit.enable=true\n");
+fn admin_actions_need_an_administrator() {
+    let (_dir, server) = Server::in_new_dir("console-sessions", &format!("{OPS_ADMINISTERS}audit.enable=true\n"));
     let mut client = Client::connect(server.client);
     client.create("/mine", b"x", 1);
     let sessions = |headers: &str| api(&server, "GET", "sessions", headers, "").2;
@@ -139,12 +141,9 @@ fn admin_actions_need_all_permissions_on_the_root() {
     assert_eq!(close(&id, "").0, 401);
     assert_eq!((close("0x77", OPS).0, close("none", OPS).0), (404, 400));
 
-    // These actions need all permissions on the root znode, for every user.
-    let root = |perms| Client::connect(server.client).call(&set_acl("/", vec![Acl::world(perms)]));
-    root(perm::READ | perm::ADMIN);
-    assert_eq!(api(&server, "GET", "about", OPS, "").2["operates"], false);
-    assert_eq!((close(&id, OPS).0, api(&server, "POST", "snapshot", OPS, "").0), (403, 403));
-    root(perm::ALL);
+    let guest = "Authorization: digest guest:any\r\n";
+    assert_eq!(api(&server, "GET", "about", guest, "").2["operates"], false);
+    assert_eq!((close(&id, guest).0, api(&server, "POST", "snapshot", guest, "").0), (403, 403));
     assert_eq!(api(&server, "GET", "about", OPS, "").2["operates"], true);
     let closed = close(&id, OPS);
     assert_eq!((closed.0, &closed.2["deleted"]), (200, &1.into()), "{}", closed.2);

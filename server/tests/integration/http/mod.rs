@@ -3,7 +3,7 @@
 #![cfg(not(feature = "mutants"))]
 
 mod access;
-mod console;
+pub(crate) mod console;
 mod listings;
 pub(crate) mod process;
 pub(crate) mod protocol;

@@ -13,6 +13,9 @@ pub(crate) use crate::support::requests::create_request;
 use crate::support::requests::{connect_request, read_frame, read_reply, write_request};
 use crate::support::{LONG_SESSION_MS, Process, TempDir, eventually, free_ports, quorate, send};
 
+/// The configuration line that makes every caller from 127.0.0.1 an administrator.
+pub(crate) const LOCAL_ADMINISTRATOR: &str = "quorate.administrator=ip:127.0.0.1\n";
+
 /// A server process that is killed on drop.
 pub(crate) struct Server {
     pub(crate) child: Process,

@@ -1,16 +1,11 @@
 //! HTTP as RFC 9110 and 9112 define it, directly and behind a reverse proxy.
 
 use std::io::{Read, Write as _};
-use std::net::{Ipv4Addr, Shutdown};
+use std::net::Shutdown;
 
-use quorate_config::{Environment, load};
-use quorate_daemon::host::ServerHost;
-use quorate_daemon::http::{self, ConnectionHandler, Stream};
-use quorate_recording::Recorded;
-
-use crate::http::console::{OPS, api, request_to};
-use crate::http::process::{Client, Server, exchange, get, status};
-use crate::support::{TempDir, eventually, free_ports, send};
+use crate::http::console::{OPS, OPS_ADMINISTERS, api, request_to};
+use crate::http::process::{Client, Server, exchange, status};
+use crate::support::{eventually, send};
 
 const HOST: &str = "Host: localhost\r\n";
 
@@ -27,7 +22,7 @@ pub(crate) fn read_until(stream: &mut impl Read, text: &str) -> String {
 
 #[test]
 fn one_server_answers_every_route() {
-    let (_dir, server) = Server::in_new_dir("protocol", "");
+    let (_dir, server) = Server::in_new_dir("protocol", OPS_ADMINISTERS);
     let admin = server.admin();
 
     let paths = ["/commands/may_stop", "/commands/ready", "/console/", "/commands/%72uok", "http://localhost/console/"];
@@ -46,7 +41,7 @@ fn one_server_answers_every_route() {
         ("POST /console/", "", 405, "Allow: GET, HEAD"),
         ("DELETE /console/api/value", "", 405, "Allow: GET, HEAD, PUT"),
         ("GET /commands/snapshot", "", 401, "WWW-Authenticate: "),
-        ("HEAD /commands/snapshot", "Authorization: Digest a:b c\r\n", 200, "\r\nlast_zxid: 0x"),
+        ("HEAD /commands/snapshot", "Authorization: Digest ops:secret\r\n", 200, "\r\nlast_zxid: 0x"),
         ("GET /console/api/about", "Authorization: Basic YTpi\r\n", 200, "application/json"),
         ("GET /console/", &cookie, 200, "text/html"),
         ("GET /console/", "Host: other\r\n", 400, "text/plain"),
@@ -98,36 +93,4 @@ fn idle_and_departed_clients_hold_nothing() {
     read_until(&mut live, "/later");
     drop(live);
     eventually("the end of the watch", || (server.command("mntr").1["watch_count"] == 0).then_some(()));
-}
-
-struct Greeter;
-
-impl ConnectionHandler for Greeter {
-    fn takes(&self, path: &str) -> bool {
-        path == "/hello"
-    }
-    fn take(&self, mut stream: Stream, read: Vec<u8>) {
-        stream.write_all(&[b"got ", &read[..]].concat()).unwrap();
-    }
-}
-
-#[test]
-fn an_embedding_program_takes_over_its_own_paths() {
-    let dir = TempDir::new("neighbour");
-    let (file, port) = (dir.join("zoo.cfg"), free_ports(1));
-    let text = format!("dataDir={}\nadmin.serverAddress=127.0.0.1\nadmin.serverPort={port}\n", dir.display());
-    std::fs::write(&file, text).unwrap();
-    let config = std::sync::Arc::new(load(&file, &Environment::default()).unwrap());
-    let settings = quorate_net::Settings {
-        ports: quorate_net::Ports::default(),
-        dirs: quorate_net::disk::DataDirs::under(&*dir),
-        limits: quorate_net::Limits::default(),
-    };
-    let machine = |now| Recorded::new(config.peer.clone(), now, None);
-    let driver = quorate_net::Driver::new(machine, ServerHost::new(config.clone(), None), settings).unwrap();
-    let (listeners, _queries) = http::open(&config).unwrap();
-    let _running = listeners.beside(Box::new(Greeter)).answer(config, driver.remote()).unwrap();
-    let (admin, request) = ((Ipv4Addr::LOCALHOST, port).into(), "GET /hello?x HTTP/1.1\r\n\r\n");
-    assert_eq!(exchange(admin, request.as_bytes()), format!("got {request}"));
-    assert_eq!(get(admin, "/commands").0, 200);
 }

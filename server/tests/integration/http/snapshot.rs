@@ -7,16 +7,16 @@ use std::time::{Duration, Instant};
 
 use quorate_core::jute::Reader;
 use quorate_core::wire::client::Request;
-use quorate_core::wire::records::{Acl, Id, perm};
 use serde_json::Value;
 
-use crate::http::process::{self, Client, Server, create_request, exchange, fetch};
-use crate::support::requests::{delete, set, set_acl};
+use crate::http::process::{self, Client, LOCAL_ADMINISTRATOR, Server, create_request, exchange, fetch};
+use crate::support::requests::{delete, set};
 use crate::support::{
     STEADY_LEADER, TempDir, assert_error, eventually, free_ports, json_lines, quorate, run_quorate, run_with_input,
 };
 
 const ANY_USER: &str = "Authorization: digest any:body\r\n";
+const BY_SUPER: &str = "Authorization: digest super:secret\r\n";
 /// Configures the super user with the password `secret`.
 const SUPER: &str = "DigestAuthenticationProvider.superDigest=super:lK75jTNcA+U9vtVEw5vB51mj/w4=\n";
 
@@ -62,7 +62,7 @@ fn replayed(data_dir: &Path, zxid: &str) -> BTreeMap<String, String> {
 fn restored_ensemble_has_the_tree_at_the_snapshot_zxid() {
     let dir = TempDir::new("restore");
     let first = free_ports(12);
-    let source = Server::start(&dir, 0, first, "snapCount=100000000\n");
+    let source = Server::start(&dir, 0, first, &format!("{LOCAL_ADMINISTRATOR}snapCount=100000000\n"));
     source.await_ready(200);
     let (written, stop) = (AtomicUsize::new(0), AtomicBool::new(false));
     let await_writes = |more: usize| {
@@ -75,7 +75,7 @@ fn restored_ensemble_has_the_tree_at_the_snapshot_zxid() {
             scope.spawn(move || write(source, name, written, stop));
         }
         await_writes(300);
-        let answer = fetch(source.admin(), "/commands/snapshot", ANY_USER);
+        let answer = fetch(source.admin(), "/commands/snapshot", "");
         // The clients keep writing, and the snapshot must not contain those later writes.
         await_writes(100);
         stop.store(true, Ordering::Relaxed);
@@ -145,16 +145,12 @@ fn snapshot_download_is_authorised_and_rate_limited() {
         assert!(found == status && has_error(&body, why), "{found}: {body}");
     };
     refused("", 401, "Auth info is missing for the command");
-    refused("Authorization: Basic YTpi\r\n", 401, "Not authenticated");
-    let mut client = Client::connect(server.client);
-    let reader = Acl { perms: perm::READ, id: Id::new("world", "anyone") };
-    client.call(&set_acl("/", vec![reader]));
+    refused("Authorization: Basic YTpi\r\n", 401, "Auth info is missing");
     refused(ANY_USER, 403, "Not authorized");
 
-    let by_super = "Authorization: digest super:secret\r\n";
     // The server starts its interval between these two times.
     let mut admitted_at = Instant::now();
-    let (status, head, body) = ask(by_super, "?streaming=false");
+    let (status, head, body) = ask(BY_SUPER, "?streaming=false");
     let mut answered_at = Instant::now();
     assert_eq!(status, 200, "{body}");
     assert!(head.contains("last_zxid: 0x") && head.contains("snapshot_size: "), "{head}");
@@ -163,7 +159,7 @@ fn snapshot_download_is_authorised_and_rate_limited() {
     let mut refusals = 0;
     eventually("a download after a refusal", || {
         let asked_at = Instant::now();
-        let (status, head, body) = ask(by_super, "");
+        let (status, head, body) = ask(BY_SUPER, "");
         if status == 429 {
             assert!(has_error(&body, "rate limit exceeded"), "{body}");
             assert!(asked_at < answered_at + INTERVAL, "a request was refused after the interval");
@@ -205,7 +201,7 @@ fn snapshot_is_restored_into_a_running_server() {
     }
     sh(&["delete", "/queue/item-0000000004"]);
     let before = sh(&["export", "/"]);
-    let (status, head, snapshot) = fetch(server.admin(), "/commands/snapshot", ANY_USER);
+    let (status, head, snapshot) = fetch(server.admin(), "/commands/snapshot", BY_SUPER);
     assert_eq!(status, 200, "{head}");
     let backup = dir.join("backup");
     std::fs::write(&backup, snapshot).unwrap();
@@ -232,7 +228,7 @@ fn snapshot_is_restored_into_a_running_server() {
     // The next sequence number is higher than any that was used before.
     assert!(sh(&["create", "-s", "/queue/item-"]).contains("/queue/item-0000000005"));
 
-    // The same restore over HTTP is allowed only for the super user.
+    // The same restore over HTTP is allowed only for an administrator.
     let snapshot = std::fs::read(backup).unwrap();
     let post = |headers: &str, body: &[u8]| {
         let head = format!("POST /commands/restore HTTP/1.1\r\n{headers}Content-Length: {}\r\n\r\n", body.len());
@@ -241,24 +237,23 @@ fn snapshot_is_restored_into_a_running_server() {
     };
     assert_eq!(post("", &snapshot).0, 401);
     assert_eq!(post(ANY_USER, &snapshot).0, 403);
-    let by_super = "Authorization: digest super:secret\r\n";
-    let (code, response) = post(by_super, &snapshot[..snapshot.len() - 9]);
+    let (code, response) = post(BY_SUPER, &snapshot[..snapshot.len() - 9]);
     assert!(code == 400 && response.contains("damaged"), "{response}");
     assert!(sh(&["get", "/queue/item-0000000005"]).contains("null"), "a failed restore must change nothing");
-    let (code, response) = post(by_super, &snapshot);
+    let (code, response) = post(BY_SUPER, &snapshot);
     assert!(code == 200 && response.contains("\"deleted\" : 1") && response.contains("\"last_zxid\" : "), "{response}");
     assert_eq!(sh(&["export", "/"]), before.replace("exported 10 znodes", "exported 10 znodes; 1 ephemeral skipped"));
 }
 
 #[test]
 fn restore_with_concurrent_writers_succeeds_or_reports_them() {
-    let (dir, server) = Server::in_new_dir("among", "");
+    let (dir, server) = Server::in_new_dir("among", SUPER);
     let sh = |words: &[&str]| shell(&server, words);
     sh(&["create", "/app"]);
     let mut client = Client::connect(server.client);
     (0..200).for_each(|n| client.create(&format!("/app/{n}"), b"old", 0));
     let before = sh(&["export", "/"]);
-    let (status, head, snapshot) = fetch(server.admin(), "/commands/snapshot", ANY_USER);
+    let (status, head, snapshot) = fetch(server.admin(), "/commands/snapshot", BY_SUPER);
     assert_eq!(status, 200, "{head}");
     let backup = dir.join("backup");
     std::fs::write(&backup, snapshot).unwrap();

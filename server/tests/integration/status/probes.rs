@@ -81,7 +81,7 @@ fn unfinished_requests_do_not_block_the_checks() {
 
 #[test]
 fn reserved_connections_keep_the_checks_available_beside_streams() {
-    let (_dir, server) = Server::in_new_dir("reserved", "");
+    let (_dir, server) = Server::in_new_dir("reserved", crate::http::process::LOCAL_ADMINISTRATOR);
     let admin = server.admin();
     let (_, changes) = eventually("a zxid", || Some(server.command("changes")).filter(|(status, _)| *status == 200));
     let after = changes["zxid"].as_str().unwrap();

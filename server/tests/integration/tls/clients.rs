@@ -10,7 +10,7 @@ use quorate_core::wire::records::{Acl, Id, op, perm};
 
 use crate::support::{TIMEOUT, free_address};
 use crate::tls::client::{ClientOptions, call, connect, open_session, probe, who_am_i};
-use crate::tls::server::{Server, stores};
+use crate::tls::server::{Server, certificates, stores};
 
 const ALICE: &str = "x509:CN=alice,OU=People,O=Quorate Test,C=XX";
 
@@ -41,6 +41,14 @@ fn unified_port_accepts_tls_and_plain_text() {
     let mut nonsense = plain(&server);
     nonsense.write_all(&[0x16, 0, 0, 0, 0x2d, 0, 0, 0, 0]).unwrap();
     assert!(!read_response(&mut nonsense).contains("Zookeeper"));
+}
+
+#[test]
+fn the_trust_store_for_callers_replaces_the_shared_one() {
+    let own = format!("ssl.server.trustStore.location={}/other-ca.pem", certificates().display());
+    let server = Server::start(&format!("secureClientPort=PORT\n{}{own}\n", stores())).unwrap();
+    let gets_in = |name| open_session(&mut connect(server.address, ClientOptions::with_certificate(name))).is_ok();
+    assert_eq!(["client-other-ca.pem", "client-alice.pem"].map(gets_in), [true, false]);
 }
 
 #[test]

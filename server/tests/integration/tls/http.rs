@@ -9,6 +9,8 @@ use crate::tls::client::{ClientOptions, connect};
 use crate::tls::recorded::certificate_path;
 use crate::tls::server::{Server, stores};
 
+const ALICE_ADMINISTERS: &str = "quorate.administrator=x509:CN=alice,OU=People,O=Quorate Test,C=XX\n";
+
 fn request(path: &str) -> String {
     format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nAuthorization: ip\r\nConnection: close\r\n\r\n")
 }
@@ -78,7 +80,8 @@ fn every_admin_route_works_over_tls() {
 
 #[test]
 fn unified_admin_port_can_require_client_certificates() {
-    let (_server, admin) = start("admin.portUnification=true\nadmin.needClientAuth=true\n");
+    let (_server, admin) =
+        start(&format!("{ALICE_ADMINISTERS}admin.portUnification=true\nadmin.needClientAuth=true\n"));
     eventually("the server to be ready", || fetch_plain(admin, "/commands/ready").contains(" 200 ").then_some(()));
     let refused = fetch(admin, "/commands/ready", None).unwrap_err();
     assert!(refused.contains("CertificateRequired"), "{refused}");
@@ -90,6 +93,8 @@ fn unified_admin_port_can_require_client_certificates() {
         let certified = fetch(admin, path, Some("client-alice.pem")).unwrap();
         assert!(certified.starts_with("HTTP/1.1 200 "), "{path}: {certified}");
     }
+    let other = fetch(admin, "/commands/snapshot", Some("client-super.pem")).unwrap();
+    assert!(other.starts_with("HTTP/1.1 403 ") && other.contains("the caller is x509:CN="), "{other}");
 }
 
 #[test]
@@ -110,7 +115,7 @@ fn znode_access_needs_the_same_tls_as_the_client_port() {
 
     // A certificate is an identity, also for the console's sessions.
     let (_server, admin) = start_with(&format!(
-        "{clients}admin.needClientAuth=true\nenforce.auth.enabled=true\nenforce.auth.schemes=x509\n"
+        "{clients}{ALICE_ADMINISTERS}admin.needClientAuth=true\nenforce.auth.enabled=true\nenforce.auth.schemes=x509\n"
     ));
     eventually("the server to be ready", || fetch_plain(admin, "/commands/ready").contains(" 200 ").then_some(()));
     let mut stream = connect(admin, ClientOptions::new(&rustls::version::TLS13, Some("client-alice.pem")));

@@ -71,6 +71,19 @@ fn tls_ensemble_rejects_untrusted_peers() {
 }
 
 #[test]
+fn each_direction_can_have_its_own_stores() {
+    let (plan, dir) = (Plan::new(), certificates().display().to_string());
+    let outgoing = format!("ssl.quorum.client.keyStore.location={dir}/server-other-ca.pem\n");
+    let shared = format!("{}ssl.quorum.server.trustStore.location={dir}/other-ca.pem\n", secured("server.pem"));
+    let servers: Vec<Server> = (0..2).map(|at| plan.start(at, &format!("{shared}{outgoing}"))).collect();
+    wait_until_serving(&servers);
+    // This one connects with the certificate that is trusted only for accepting.
+    let stranger = plan.start(2, &shared);
+    eventually("the rejection", || servers[0].log().contains("TLS handshake").then_some(()));
+    assert_eq!(stranger.mode(), None);
+}
+
+#[test]
 fn certificate_of_another_host_does_not_join() {
     let (plan, foreign, key) = (Plan::new(), secured("server-other-name.pem"), "ssl.quorum.hostnameVerification");
     let servers: Vec<Server> = (0..2).map(|at| plan.start(at, &secured("server.pem"))).collect();

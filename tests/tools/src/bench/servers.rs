@@ -266,7 +266,7 @@ impl Ensemble {
             "dataDir={}\nclientPort={}\nclientPortAddress={host}\ntickTime=2000\ninitLimit=10\nsyncLimit=5\n\
              maxClientCnxns=0\nmaxSessionTimeout={SESSION_TIMEOUT_MS}\nclientPortListenBacklog={BACKLOG}\n\
              snapCount={}\nsnapSizeLimitInKb={}\nadmin.enableServer={}\nadmin.serverAddress={host}\n\
-             admin.serverPort={}\n",
+             admin.serverPort={}\nquorate.administrator=ip:127.0.0.0/8\n",
             self.data(n).display(),
             address.port(),
             shape.snap_count,

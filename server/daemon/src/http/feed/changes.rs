@@ -6,8 +6,6 @@ use std::time::{Duration, Instant};
 use quorate_core::backup::{LogTail, Status};
 use quorate_core::ids::{Millis, Position, Zxid};
 use quorate_core::lineage::Lineage;
-use quorate_core::tree::acl;
-use quorate_core::wire::records::{Acl, perm};
 use quorate_core::wire::txn::{CreateMode, Txn, TxnHeader, decode_record};
 use quorate_core::wire::txnlog::Record;
 use quorate_support::position;
@@ -15,13 +13,13 @@ use quorate_support::text::{self, AclEntry, Value};
 use serde::Serialize;
 use serde_json::json;
 
-use super::visibility::{Permissions, below};
 use super::{End, Feeds, Kind, Output, Stream, send, start, streamed};
-use crate::http::access::{Caller, Denial};
+use crate::http::access::Denial;
 use crate::http::body::{CHUNK_BYTES, Sink};
 use crate::http::commands;
 use crate::http::json::{Json, fields};
 use crate::http::request::{Request, Response};
+use crate::http::route::below;
 
 /// The interval between two lines that give the stream's position.
 const POSITION_INTERVAL: Duration = Duration::from_millis(500);
@@ -51,10 +49,14 @@ struct Line<'a> {
     more: bool,
 }
 
-/// Formats an operation. `list` is its ACL as the caller may see it.
-fn line(header: &TxnHeader, at: Position, operation: &Txn<'_>, list: Option<&[Acl<'_>]>, more: bool) -> String {
+/// Formats an operation.
+fn line(header: &TxnHeader, at: Position, operation: &Txn<'_>, more: bool) -> String {
     let (zxid, time, session) = (header.zxid.to_string(), text::time(header.time), header.session.to_string());
-    let (path, acl) = (operation.path().unwrap_or_default(), list.map(text::acl_entries));
+    let path = operation.path().unwrap_or_default();
+    let acl = match operation {
+        Txn::Create { acl, .. } | Txn::SetAcl { acl, .. } => Some(text::acl_entries(acl)),
+        _ => None,
+    };
     let common = Line { zxid, time, session, path, acl, position: position::format(at), more, ..Line::default() };
     text::json(&match operation {
         Txn::Create { data, mode, .. } => {
@@ -76,6 +78,8 @@ fn line(header: &TxnHeader, at: Position, operation: &Txn<'_>, list: Option<&[Ac
 
 struct Lines<'a> {
     sink: &'a Sink,
+    /// The root of the wanted subtree, without a trailing slash.
+    root: String,
     /// The zxid at which the stream ends, if it does not follow.
     until: Option<Zxid>,
     next_position_at: Instant,
@@ -118,29 +122,16 @@ impl Output for Lines<'_> {
         self.send_position("position", position)
     }
 
-    fn records(&mut self, stream: &mut Stream, records: &[Record]) -> Result<(), End> {
-        let (mut text, auth) = (String::new(), &stream.feeds.config.peer.features.auth);
+    fn records(&mut self, records: &[Record]) -> Result<(), End> {
+        let mut text = String::new();
         for record in records {
             let undecodable = |_| End::Unavailable(format!("transaction {} cannot be decoded", record.zxid));
             let (header, txn, _) = decode_record(&record.payload).map_err(undecodable)?;
             let at = self.lineage.position(record.zxid);
-            let wanted = |operation: &Txn<'_>| below(&stream.root, operation.path().unwrap_or_default()).is_some();
-            let with_permissions = |operation| {
-                let granted = stream.visibility.as_mut().map(|visibility| visibility.apply(&operation, record.zxid));
-                let Permissions { read, admin } = granted.unwrap_or(Permissions { read: true, admin: true });
-                read.then_some((operation, admin))
-            };
-            let mut changes =
-                txn.changes().map(|change| change.op).filter(wanted).filter_map(with_permissions).peekable();
-            while let Some((operation, is_admin)) = changes.next() {
-                let list = match &operation {
-                    Txn::Create { acl: list, .. } | Txn::SetAcl { acl: list, .. } => {
-                        let sees_hashes = is_admin && acl::check(list, perm::ADMIN, &stream.ids, auth);
-                        Some(if sees_hashes { list.clone() } else { acl::masked(list) })
-                    }
-                    _ => None,
-                };
-                text.push_str(&line(&header, at, &operation, list.as_deref(), changes.peek().is_some()));
+            let wanted = |operation: &Txn<'_>| below(operation.path().unwrap_or_default(), &self.root).is_some();
+            let mut changes = txn.changes().map(|change| change.op).filter(wanted).peekable();
+            while let Some(operation) = changes.next() {
+                text.push_str(&line(&header, at, &operation, changes.peek().is_some()));
                 if text.len() >= CHUNK_BYTES {
                     send(self.sink, std::mem::take(&mut text).as_bytes())?;
                 }
@@ -151,7 +142,7 @@ impl Output for Lines<'_> {
 }
 
 /// Handles the command `changes`.
-pub(in crate::http) fn changes(feeds: &Arc<Feeds>, request: &Request, caller: &Caller) -> Result<Response, Denial> {
+pub(in crate::http) fn changes(feeds: &Arc<Feeds>, request: &Request) -> Result<Response, Denial> {
     let root = request.parameter("path").unwrap_or("/");
     if !root.starts_with('/') {
         return Err(Denial::new(400, "the parameter path must begin with /"));
@@ -159,8 +150,8 @@ pub(in crate::http) fn changes(feeds: &Arc<Feeds>, request: &Request, caller: &C
     let follows = request.parameter("follow").map_or(Ok(true), str::parse);
     let follows = follows.map_err(|_| Denial::new(400, "the parameter follow must be true or false"))?;
     let after = start(request)?;
-    let mut stream = Stream::open(feeds, Kind::Changes, root, caller)?;
-    let (mut status, _) = stream.local_status()?;
+    let mut stream = Stream::open(feeds, Kind::Changes)?;
+    let mut status = stream.local_status()?;
     if !request.has_parameters() {
         // Tools that fetch every command of the list must not be left waiting.
         let result = fields([("zxid", status.committed.to_string().into())]);
@@ -184,9 +175,10 @@ pub(in crate::http) fn changes(feeds: &Arc<Feeds>, request: &Request, caller: &C
     stream.read(&mut LogTail::new(after), &status, after)?;
     stream.memory.resize(0);
     stream.needed = 0;
+    let root = root.trim_end_matches('/').to_owned();
     let until = (!follows).then_some(status.committed);
     Ok(streamed("application/x-ndjson", move |sink| {
-        let mut lines = Lines { sink, until, next_position_at: Instant::now(), lineage: status.lineage };
+        let mut lines = Lines { sink, root, until, next_position_at: Instant::now(), lineage: status.lineage };
         match stream.run(after, &mut lines) {
             Ok(()) | Err(End::Closed) => {}
             Err(end) => {
