@@ -324,14 +324,6 @@ def zookeeper(context: Context) -> None:
     beside_unaware_server(context, context.ensemble(kinds=("quorate", "quorate", "java")))
 
 
-@test("failover.released", 3600, ci=False)
-def released(context: Context) -> None:
-    """the same with the last release in ZooKeeper's place"""
-    servers = context.ensemble()
-    servers.servers[2].template = f"{released_binary(context)} serve {{cfg}}"
-    beside_unaware_server(context, servers)
-
-
 @test("failover.shed")
 def shed(context: Context) -> None:
     """shed_connections closes the requested share of the connections, and needs an administrator"""

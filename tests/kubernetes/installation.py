@@ -18,7 +18,7 @@ from control_plane import sh
 ROOT = Path(__file__).resolve().parents[2]
 CHART = "packaging/kubernetes/chart"
 # The first release with a chart.
-CHART_RELEASE = "b66e0f1f"
+CHART_RELEASE = "b31abe9b"
 ONE_NODE = r"--set 'nodeSelector.kubernetes\.io/hostname=node-0'"
 LOGIN = "kubectl create secret generic quorate --from-literal=login=super:secret"
 # A bound against hanging. It is shorter than the wait of the preStop hook, so that a hook that gives up fails a test.

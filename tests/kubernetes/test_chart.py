@@ -73,9 +73,8 @@ def test_a_copy_renders_with_the_values_of_the_released_chart(tmp_path):
     """`helm upgrade --reuse-values` gives the templates no newer defaults."""
     sh(f"cp -a {CHART} {tmp_path}; git show {CHART_RELEASE}:{CHART}/values.yaml >{tmp_path}/chart/values.yaml", ROOT)
     monitoring = "--set metrics.serviceMonitor.enabled=true,metrics.prometheusRule.enabled=true"
-    changed_defaults = "--set image.tag=latest,podAntiAffinityPreset=soft,backup.resources.requests.memory=64Mi"
     for options in (f"--set backup.enabled=true {monitoring}", EVERYTHING):
-        assert render(options, tmp_path / "chart") == render(f"{changed_defaults} {options}")
+        assert render(options, tmp_path / "chart") == render(options)
 
 
 def test_values_of_bitnami_take_effect(site):

@@ -6,14 +6,15 @@ from installation import CHART, CHART_RELEASE, LOGIN, ONE_NODE
 
 def test_a_release_upgrades_and_grows_its_volumes(site):
     site.run(f"{LOGIN}; git archive {CHART_RELEASE} packaging | tar -xC {site.directory}")
-    # The released chart let servers share a node, and ignored the global storage class.
-    values = f"{ONE_NODE} --set global.storageClass=other,backup.enabled=true"
-    site.run(f"helm install quorate {site.directory / CHART} {values}")
+    values = f"{ONE_NODE} --set backup.enabled=true"
+    site.run(f"helm install quorate {site.directory / CHART} {values} --set podAntiAffinityPreset=soft")
     site.settle(3)
     site.await_backup()
     old = list(site.pods.values())
     site.run(f"helm upgrade quorate {CHART} --reuse-values --dry-run=server")
-    assert "may share a node" in site.run(f"helm upgrade quorate {CHART} {values}")
+    # The upgrade keeps the storage class and the sharing of nodes. The annotation makes it replace the pods.
+    changes = "--set global.storageClass=other,podAnnotations.upgraded=yes"
+    assert "may share a node" in site.run(f"helm upgrade quorate {CHART} {values} {changes}")
     site.await_replacement(*old)
     site.settle(3)
     site.await_backup()
@@ -31,7 +32,20 @@ def test_the_manifests_upgrade(site):
     site.settle(3)
     old = list(site.pods.values())
     site.run("cat packaging/kubernetes/{quorate,backup}.yaml | kubectl apply -f -")
+    # A release changes the image's tag; between releases, the manifests may be equal.
+    site.run("kubectl rollout restart statefulset quorate")
     site.await_replacement(*old)
     site.settle(3)
     site.await_backup()
     assert len({pod.spec["nodeName"] for pod in site.pods.values()}) == 3
+
+
+def test_helm_adopts_the_manifest(site):
+    site.run("kubectl apply -f packaging/kubernetes/quorate.yaml")
+    site.settle(3)
+    values = site.directory / "values.yaml"
+    values.write_text("replicaCount: 3\n")
+    (commands,) = blocks("kubernetes.md", "Adopting the chart")
+    site.run(commands.replace("values.yaml", str(values)))
+    site.scale(5)
+    site.settle(5)

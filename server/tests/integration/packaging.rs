@@ -141,6 +141,18 @@ fn a_server_that_joins_gets_no_id_and_no_members_from_the_image() {
 }
 
 #[test]
+fn a_member_that_calls_itself_a_wildcard_joins_under_its_listed_host() {
+    let tmp = TempDir::new("wildcard");
+    fs::create_dir_all(tmp.file("data/version-2")).unwrap();
+    fs::write(tmp.file("data/version-2/currentEpoch"), "1").unwrap();
+    let servers = "server.1=a:2888:3888;2181 server.2=0.0.0.0:2888:3888;2181 server.3=c:2888:3888;2181";
+    assert_eq!(messages(&tmp, &[("ZOO_MY_ID", "2"), ("ZOO_SERVERS", servers), ("QUORATE_JOIN", "a,b,c")]).0, 0);
+    let text = fs::read_to_string(tmp.file("conf/zoo.cfg")).unwrap();
+    assert!(text.contains("\nserver.2=b:2888:3888;2181\n") && text.contains("\nquorumListenOnAllIPs=true\n"), "{text}");
+    assert!(text.contains("\nadmin.enableServer=true\n"), "probes come from outside the container: {text}");
+}
+
+#[test]
 fn bitnami_variables_become_settings() {
     let cases = [
         ("ZOO_ENABLE_ADMIN_SERVER", "No", "admin.enableServer=false"),

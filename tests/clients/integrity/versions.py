@@ -1,4 +1,4 @@
-"""Checksums and repaired directories beside servers that know neither: release 0.2.0 and ZooKeeper."""
+"""Checksums and repaired directories beside ZooKeeper, which knows neither, and the last release."""
 
 import shlex
 import shutil
@@ -7,14 +7,14 @@ from .. import wire
 from ..ensemble import Ensemble, Server
 from ..findings import CARGO_LIMIT_S
 from ..harness import Context, check, equal, test
-from ..manual.hosts import JOINING_RELEASE, released_binary
+from ..manual.hosts import released_binary
 from ..mixed import create_many, dump, mixed, same, same_trees
 from .load import Load
 from .servers import MISMATCH, SETTINGS, Cluster, Output, corrupt, numbered_files, used_bytes
 
 
 def released_command(context: Context) -> str:
-    return f"{shlex.quote(str(released_binary(context, JOINING_RELEASE)))} serve {{cfg}}"
+    return f"{shlex.quote(str(released_binary(context)))} serve {{cfg}}"
 
 
 def leader_last(ensemble: Ensemble) -> list[Server]:
@@ -31,27 +31,6 @@ def restart(ensemble: Ensemble, server: Server) -> None:
 def check_no_mismatch(servers: list[Server]) -> None:
     for server in servers:
         check(MISMATCH not in server.log_text(), f"{server} has logged a {MISMATCH}")
-
-
-@test("integrity.upgrade", limit_s=CARGO_LIMIT_S, ci=False)
-def upgrade(context: Context) -> None:
-    """A rolling upgrade from 0.2.0 and its rollback cause no checksum mismatch, and lose no write."""
-    cluster, released = Cluster(context, 3), released_command(context)
-    for server in cluster.servers:
-        server.template = released
-    cluster.ensemble.start()
-    load = Load(context, cluster.servers)
-    for template in (None, released):
-        # With the leader last, each version leads followers of both.
-        for server in leader_last(cluster.ensemble):
-            server.template = template
-            restart(cluster.ensemble, server)
-            load.progress(20)
-            load.verify()
-            for upgraded in (each for each in cluster.servers if not each.template):
-                equal(cluster.metric(upgraded, "checksum_mismatches"), 0, f"the mismatches of {upgraded}")
-    check_no_mismatch(cluster.servers)
-    context.say(str(load))
 
 
 def beside_zookeeper(context: Context, letters: str) -> None:
@@ -128,11 +107,11 @@ def others_open(context: Context, count: int) -> None:
 
 @test("integrity.repaired.standalone", limit_s=CARGO_LIMIT_S, ci=False)
 def repaired_standalone(context: Context) -> None:
-    """Release 0.2.0 and ZooKeeper find all data in the directory that a standalone server has repaired."""
+    """The last release and ZooKeeper find all data in the directory that a standalone server has repaired."""
     others_open(context, 1)
 
 
 @test("integrity.repaired.ensemble", limit_s=CARGO_LIMIT_S, ci=False)
 def repaired_ensemble(context: Context) -> None:
-    """Release 0.2.0 and ZooKeeper find all data in the directories that three members have repaired."""
+    """The last release and ZooKeeper find all data in the directories that three members have repaired."""
     others_open(context, 3)

@@ -13,17 +13,8 @@ from ..reconfig.stage import SUPER, digest
 from ..writer import Writer
 from .runbook import ROOT, Tool, blocks, execute, run, settled
 
-RELEASE = "86d3871"
-LATEST_RELEASE = "e6cf843c"
-JOINING_RELEASE = "b66e0f1f"
-PREVIOUS_RELEASE = "4409de4b"
-# The environment variables that may name a ready binary of each release.
-RELEASE_VARIABLES = {
-    RELEASE: "QUORATE_RELEASED",
-    LATEST_RELEASE: "QUORATE_LATEST_RELEASE",
-    JOINING_RELEASE: "QUORATE_JOINING_RELEASE",
-    PREVIOUS_RELEASE: "QUORATE_PREVIOUS_RELEASE",
-}
+# The commit of the last release, 0.4.0.
+RELEASE = "b31abe9b"
 EXAMPLE_ADDRESS = re.compile(r"10\.0\.0\.(\d+):2888:3888;2181")
 
 
@@ -242,26 +233,27 @@ def lose_majority(context: Context) -> None:
     writer.verify(site[1:])
 
 
-def released_binary(context: Context, release: str = RELEASE) -> Path:
-    """The binary that the release's environment variable names, or else a build from the git history."""
-    if named := os.environ.get(RELEASE_VARIABLES[release]):
+def released_binary(context: Context) -> Path:
+    """The last release: the binary that QUORATE_RELEASED names, or else a build from the git history."""
+    if named := os.environ.get("QUORATE_RELEASED"):
         return Path(named).resolve()
-    directory = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve() / f"release-{release}"
+    directory = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve() / f"release-{RELEASE}"
     built = directory / "target/debug/quorate"
     if not built.exists():
-        context.say(f"building {release} in {directory}")
+        context.say(f"building {RELEASE} in {directory}")
         directory.mkdir(parents=True, exist_ok=True)
-        sources = subprocess.run(["git", "archive", release], cwd=ROOT, stdout=subprocess.PIPE, check=True).stdout
+        sources = subprocess.run(["git", "archive", RELEASE], cwd=ROOT, stdout=subprocess.PIPE, check=True).stdout
         subprocess.run(["tar", "-x"], cwd=directory, input=sources, check=True)
         build = ["cargo", "build", "--locked", "--quiet", "-p", "quorate", "--target-dir", "target"]
         subprocess.run(build, cwd=directory, check=True)
     return built
 
 
-def upgrade_and_roll_back(context: Context, release: str) -> None:
-    """Follows "Rolling upgrade" three times under a writing client, which must lose no write and keep its session."""
-    site, released = hosts(context, 3), released_binary(context, release)
-    check(released.resolve() != binary(context).resolve(), f"the binary under test is that of {release}")
+@test("manual.upgrade", limit_s=CARGO_LIMIT_S, ci=False)
+def upgrade_and_roll_back(context: Context) -> None:
+    """The last release is upgraded, rolled back and upgraded again. A client loses no write, and keeps its session."""
+    site, released = hosts(context, 3), released_binary(context)
+    check(released.resolve() != binary(context).resolve(), f"the binary under test is that of {RELEASE}")
     for host in site:
         host.binary = host.packages["./quorate_OLD.deb"] = released
     start(site, "snapCount=50\n" + lines(3))
@@ -275,21 +267,3 @@ def upgrade_and_roll_back(context: Context, release: str) -> None:
             equal(Path(f"/proc/{host.process.pid}/exe").resolve(), expected.resolve(), f"the binary of {host}")
             settled(writer, site)
     check(writer.client.retry(writer.client.exists, "/session"), "the writer's session has expired")
-
-
-@test("manual.upgrade", limit_s=CARGO_LIMIT_S, ci=False)
-def rolling_upgrade(context: Context) -> None:
-    """Release 86d3871 is upgraded to this build, rolled back and upgraded again, without losing the session."""
-    upgrade_and_roll_back(context, RELEASE)
-
-
-@test("manual.upgrade-latest", limit_s=CARGO_LIMIT_S, ci=False)
-def rolling_upgrade_from_latest(context: Context) -> None:
-    """Release e6cf843c is upgraded to this build, rolled back and upgraded again, without losing the session."""
-    upgrade_and_roll_back(context, LATEST_RELEASE)
-
-
-@test("manual.upgrade-previous", limit_s=CARGO_LIMIT_S, ci=False)
-def rolling_upgrade_from_previous(context: Context) -> None:
-    """Release 0.3.0 is upgraded to this build, rolled back and upgraded again, without losing the session."""
-    upgrade_and_roll_back(context, PREVIOUS_RELEASE)

@@ -1,15 +1,12 @@
-"""The ensemble's identity (docs/recovery.md) across upgrades, a takeover from ZooKeeper and a restore."""
+"""The ensemble's identity (docs/recovery.md) across a takeover from ZooKeeper and a restore."""
 
 import shutil
 import subprocess
 
 from ..ensemble import java_command
-from ..findings import CARGO_LIMIT_S, binary
 from ..harness import PATIENCE_S, Context, check, equal, test, until
-from ..writer import Writer
-from .hosts import LATEST_RELEASE, Host, hosts, leader_last, lines, released_binary, start
+from .hosts import Host, hosts, leader_last, lines, start
 from .resolve import identity, with_client
-from .runbook import settled
 
 
 def agreed(site: list[Host]) -> str:
@@ -24,47 +21,6 @@ def stop_all(site: list[Host]) -> None:
     """Stops every host."""
     for host in site:
         equal(host.stop(), None, "the stop")
-
-
-@test("manual.identity.upgrade", limit_s=CARGO_LIMIT_S, ci=False)
-def upgrade(context: Context) -> None:
-    """The identity survives a rollback to 0.1.0 that extends the history, but not one that replaces it."""
-    site, released, config = hosts(context, 3), released_binary(context, LATEST_RELEASE), "snapCount=50\n" + lines(3)
-    for host in site:
-        host.binary = released
-    start(site, config)
-    with_client(site[0], lambda client: client.create("/first"))
-    writer = Writer(context, site)
-
-    def roll(servers: list[Host], to_release: bool) -> None:
-        for host in servers:
-            equal(host.stop(), None, "the stop")
-            host.binary = released if to_release else binary(context)
-            host.start()
-            settled(writer, site)
-
-    *followers, leader = leader_last(site)
-    roll(followers, to_release=False)
-    first = agreed(followers)
-    roll([leader], to_release=False)
-    equal(agreed(site), first, "the identity after the upgrade")
-    with_client(site[0], lambda client: client.delete("/first"))
-    roll(leader_last(site), to_release=True)
-    roll(leader_last(site), to_release=False)
-    equal(agreed(site), first, "the identity after the second upgrade")
-    writer.verify(site)
-
-    stop_all(site)
-    for host in site:
-        shutil.rmtree(host.data / "version-2")
-        host.binary = released
-    start(site, config)
-    with_client(site[0], lambda client: client.create("/first"))
-    stop_all(site)
-    for host in site:
-        host.binary = binary(context)
-    start(site, config)
-    check(agreed(site) != first, "another history has the old identity")
 
 
 @test("manual.identity.zookeeper", limit_s=600, ci=False)

@@ -14,7 +14,7 @@ from ..harness import Context, check, equal, test, until
 from ..reconfig.stage import SUPER
 from ..writer import Writer, check_servers, connect
 from .deployments import DEPLOYMENTS, JOIN, LINES, RECONFIG, Site, deployed, write_join_config
-from .hosts import JOINING_RELEASE, Host, add, hosts, leader_last, released_binary, restart
+from .hosts import Host, add, hosts, leader_last, released_binary, restart
 from .restore import commands
 from .runbook import blocks, settled
 
@@ -292,8 +292,8 @@ def grow(context: Context) -> None:
 
 @test("manual.procedure.join.upgrade", limit_s=CARGO_LIMIT_S, ci=False)
 def upgrade(context: Context) -> None:
-    """release b66e0f1f with --join is upgraded, rolled back and upgraded again, under load and with a lost disk"""
-    site, released = Site(context, JOIN, hosts(context, 3)), released_binary(context, JOINING_RELEASE)
+    """the last release with --join is upgraded, rolled back and upgraded again, under load and with a lost disk"""
+    site, released = Site(context, JOIN, hosts(context, 3)), released_binary(context)
     for host in site.hosts:
         host.binary = host.packages["./quorate_OLD.deb"] = released
         site.configure(host)

@@ -1,8 +1,3 @@
-{{- /*
-`helm upgrade --reuse-values` replaces values.yaml with the values of the release's former chart. The templates
-therefore accept the absence of every value that chart 0.2.0 lacks, as in (.Values.maintenance).enabled.
-*/ -}}
-
 {{- define "quorate.name" -}}
 {{- $chart := .Values.nameOverride | default "quorate" -}}
 {{- $name := .Values.fullnameOverride | default (ternary .Release.Name (printf "%s-%s" .Release.Name $chart) (contains $chart .Release.Name)) -}}
@@ -51,7 +46,7 @@ annotations: {{- toYaml . | nindent 2 }}
 {{- define "quorate.image" -}}
 {{- $image := .Values.image -}}
 {{- $path := splitList "/" $image.repository -}}
-{{- with (.Values.global).imageRegistry | default $image.registry -}}
+{{- with .Values.global.imageRegistry | default $image.registry -}}
 {{- $hasRegistry := and (rest $path) (regexMatch "[.:]|^localhost$" (first $path)) -}}
 {{- $path = prepend (ternary (rest $path) $path (not (empty $hasRegistry))) . -}}
 {{- end -}}
@@ -68,7 +63,7 @@ enableServiceLinks: false
 securityContext: {{- omit . "enabled" | toYaml | nindent 2 }}
 {{- end }}
 {{- end }}
-{{- with concat ((.Values.global).imagePullSecrets | default list) (.Values.image.pullSecrets | default list) }}
+{{- with concat (.Values.global.imagePullSecrets | default list) (.Values.image.pullSecrets | default list) }}
 imagePullSecrets:
   {{- range . }}
   - {{ kindIs "string" . | ternary (dict "name" .) . | toYaml }}

@@ -44,7 +44,7 @@ spec:
       containers:
         - name: backup
           {{- include "quorate.image" $ | nindent 10 }}
-          {{- if ($.Values.maintenance).enabled }}
+          {{- if $.Values.maintenance.enabled }}
           command: {{ include "quorate.idle" $ }}
           {{- else }}
           command: [quorate, backup, $(BACKUP), --follow, --keep-for, {{ .keepFor }}, --admin, $(ADMIN)]

@@ -10,7 +10,7 @@ metadata:
 automountServiceAccountToken: {{ $account.automountServiceAccountToken }}
 {{- end }}
 {{- end }}
-{{- if dig "create" true (.Values.rbac | default dict) }}
+{{- if .Values.rbac.create }}
 ---
 # The servers may read the number of their own replicas, and nothing else.
 apiVersion: rbac.authorization.k8s.io/v1

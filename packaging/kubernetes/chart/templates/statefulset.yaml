@@ -1,5 +1,5 @@
 {{- $name := include "quorate.name" . -}}
-{{- $maintenance := (.Values.maintenance).enabled -}}
+{{- $maintenance := .Values.maintenance.enabled -}}
 {{- $persistence := .Values.persistence -}}
 {{- if and $persistence.existingClaim (or (not $persistence.enabled) (gt (int .Values.replicaCount) 1)) }}
 {{- fail (printf "persistence.existingClaim needs persistence.enabled and at most one replica, because servers cannot share a volume. For more, create claims named data-%s-0, data-%s-1 and so on" $name $name) }}
@@ -78,7 +78,7 @@ spec:
             {{- if .Values.metrics.enabled }}
             - {name: metrics, containerPort: 7000}
             {{- end }}
-          {{- if (.Values.startupProbe).enabled }}
+          {{- if .Values.startupProbe.enabled }}
           {{- include "quorate.probe" (dict "name" "startupProbe" "command" "health" "values" .Values.startupProbe "defaults" (dict "timeoutSeconds" 5)) }}
           {{- end }}
           # Restarts a server that is hung. A server without a quorum still passes this probe.

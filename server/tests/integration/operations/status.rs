@@ -1,12 +1,12 @@
-//! `quorate may-stop`, its packaged script and the console's verdict, on ensembles with hung, stopped and hidden members.
+//! `quorate may-stop` and the console's verdict, on ensembles with hung, stopped and hidden members.
 
 use std::fs;
-use std::process::{Command, Output};
+use std::process::Output;
 
 use serde_json::Value;
 
 use crate::http::process::{Server, exchange};
-use crate::support::{STEADY_LEADER, TempDir, eventually, free_ports};
+use crate::support::{STEADY_LEADER, TempDir, eventually, free_ports, quorate};
 
 /// How the members of a test ensemble can query each other.
 #[derive(Clone, Copy, PartialEq)]
@@ -47,15 +47,14 @@ impl Ensemble {
         [leader, (leader + 1) % 3, (leader + 2) % 3]
     }
 
-    fn script(&self, index: usize) -> Output {
-        let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../packaging/bin/quorate-may-stop"));
-        script.env("QUORATE", env!("CARGO_BIN_EXE_quorate")).arg(self.dir.join(format!("zoo{}.cfg", index + 1)));
-        script.output().unwrap()
+    fn may_stop(&self, index: usize) -> Output {
+        let config = self.dir.join(format!("zoo{}.cfg", index + 1));
+        quorate().args(["may-stop", "--config"]).arg(config).output().unwrap()
     }
 
-    fn await_script(&self, index: usize, code: i32, text: &str) {
+    fn await_answer(&self, index: usize, code: i32, text: &str) {
         eventually(text, || {
-            let output = self.script(index);
+            let output = self.may_stop(index);
             (output.status.code() == Some(code) && String::from_utf8_lossy(&output.stdout).contains(text)).then_some(())
         });
     }
@@ -80,14 +79,14 @@ impl Ensemble {
 #[test]
 fn a_hung_or_stopped_member_may_stop_and_the_last_one_may_not() {
     let mut ensemble = Ensemble::start("hung", Visibility::ClientPorts, "");
-    ensemble.await_script(0, 0, "Yes");
+    ensemble.await_answer(0, 0, "Yes");
     ensemble.kill(1);
-    ensemble.await_script(0, 1, "No");
-    ensemble.await_script(1, 0, "Hung or down");
+    ensemble.await_answer(0, 1, "No");
+    ensemble.await_answer(1, 0, "Hung or down");
     ensemble.servers[0].child.pause();
-    let hung = ensemble.script(0);
+    let hung = ensemble.may_stop(0);
     assert!(hung.status.success(), "{hung:?}");
-    ensemble.await_script(2, 1, "No");
+    ensemble.await_answer(2, 1, "No");
 }
 
 #[test]
@@ -96,17 +95,17 @@ fn a_removed_member_may_stop() {
     let members = "server.1=127.0.0.1:1:2\nserver.2=127.0.0.1:3:4\n";
     fs::write(dir.join("zoo1.cfg"), format!("dataDir={}\ninitLimit=5\nsyncLimit=2\n{members}", dir.display())).unwrap();
     fs::write(dir.join("myid"), "3").unwrap();
-    Ensemble { servers: Vec::new(), dir }.await_script(0, 0, "not a member");
+    Ensemble { servers: Vec::new(), dir }.await_answer(0, 0, "not a member");
 }
 
 #[test]
-fn the_script_counts_weights() {
+fn may_stop_counts_weights() {
     let weights = "group.1=1:2:3\nweight.1=3\nweight.2=1\nweight.3=1\n";
     let mut ensemble = Ensemble::start("weights", Visibility::ClientPorts, weights);
-    ensemble.await_script(1, 0, "Yes");
-    assert_eq!(ensemble.script(0).status.code(), Some(1), "two of three servers, but not a quorum");
+    ensemble.await_answer(1, 0, "Yes");
+    assert_eq!(ensemble.may_stop(0).status.code(), Some(1), "two of three servers, but not a quorum");
     ensemble.kill(2);
-    ensemble.await_script(1, 0, "Yes");
+    ensemble.await_answer(1, 0, "Yes");
 }
 
 #[test]
@@ -114,10 +113,10 @@ fn a_running_member_without_an_admin_server_is_not_taken_for_hung() {
     let ensemble = Ensemble::start("no-admin", Visibility::ClientPorts, "");
     let file = ensemble.dir.join("zoo1.cfg");
     fs::write(&file, fs::read_to_string(&file).unwrap() + "admin.enableServer=false\n").unwrap();
-    assert_eq!(ensemble.script(0).status.code(), Some(2));
+    assert_eq!(ensemble.may_stop(0).status.code(), Some(2));
     let other = format!("quorate.console.servers=2={}\n", ensemble.servers[1].admin());
     fs::write(&file, fs::read_to_string(&file).unwrap() + &other).unwrap();
-    ensemble.await_script(0, 0, "s1: Yes");
+    ensemble.await_answer(0, 0, "s1: Yes");
 }
 
 #[test]
@@ -127,17 +126,17 @@ fn members_that_cannot_be_queried_are_not_reported_as_down() {
     let all_in_sync = |status: &Value| (0..3).all(|i| status["servers"][i]["in_step"] == true);
     let status = ensemble.await_status(leader, "the leader's followers", all_in_sync);
     assert_eq!(status["servers"][follower]["evidence"], "indirect", "{status}");
-    ensemble.await_script(leader, 0, "Yes");
+    ensemble.await_answer(leader, 0, "Yes");
     let status = ensemble.await_status(follower, "its leader", |status| status["servers"][leader]["role"] == "leader");
     assert_eq!(status["verdict"]["level"], "attention", "{status}");
     assert_eq!(status["servers"][other]["evidence"], "none", "{status}");
-    ensemble.await_script(follower, 1, "Cannot tell");
+    ensemble.await_answer(follower, 1, "Cannot tell");
 
     // The leader keeps this connection for 30 seconds, but must not count on it.
     ensemble.servers[other].child.pause();
     let hung = || ensemble.servers[leader].command(&format!("may_stop?server={}", other + 1)).1["answer"] == "down";
     eventually("the hung follower", || hung().then_some(()));
-    assert_eq!(ensemble.script(leader).status.code(), Some(1));
+    assert_eq!(ensemble.may_stop(leader).status.code(), Some(1));
 }
 
 #[test]
