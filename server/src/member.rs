@@ -147,7 +147,7 @@ pub(crate) fn assemble<M: Machine, H: Host<M>>(
     let query_client = listeners.query_client(remote.clone());
     let start_console = || Console::new(Arc::clone(&config), query_client.fork(), remote.clone());
     let console = listeners.has_admin().then(start_console).transpose()?;
-    let http = listeners.with(console.as_ref().map(Console::handler), client_ports).answer(config, remote)?;
+    let http = listeners.answer(config, remote, console.as_ref().map(Console::handler), client_ports)?;
     Ok(Assembled { driver, http, console, query_client, audit })
 }
 

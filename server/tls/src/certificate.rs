@@ -15,21 +15,19 @@ use crate::name;
 pub struct Certificate {
     /// The subject, in the form that `x509` ACLs use.
     pub subject: String,
-    /// The name of the issuer.
-    pub issuer: String,
     /// The start of the validity period, in ms since the Unix epoch.
-    pub from: Millis,
+    pub(crate) from: Millis,
     /// The end of the validity period, in ms since the Unix epoch.
     pub until: Millis,
     /// The DNS names and IP addresses among the subject alternative names, or the common name if there are none.
-    pub hosts: Vec<Host>,
+    pub(crate) hosts: Vec<Host>,
     /// The most specific common name of the subject.
-    pub common_name: Option<String>,
+    pub(crate) common_name: Option<String>,
 }
 
 /// A host that a certificate is valid for.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Host {
+pub(crate) enum Host {
     /// A DNS name, which may contain a wildcard.
     Name(String),
     /// An IP address.
@@ -49,7 +47,6 @@ impl Certificate {
         }
         Ok(Self {
             subject: name::text(x509.subject()),
-            issuer: name::text(x509.issuer()),
             from: x509.validity().not_before.timestamp().saturating_mul(1000),
             until: x509.validity().not_after.timestamp().saturating_mul(1000),
             hosts,

@@ -27,7 +27,7 @@ pub struct ClientTls {
 }
 
 /// A client connection that uses TLS.
-pub type TlsStream = StreamOwned<ClientConnection, TcpStream>;
+type TlsStream = StreamOwned<ClientConnection, TcpStream>;
 
 impl ClientTls {
     /// Loads the trust store and the client certificate. `key` names the private key file if the certificate file has

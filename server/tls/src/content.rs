@@ -42,12 +42,10 @@ impl<T: Into<String>> From<T> for StoreError {
 /// The keys and certificates in a store.
 #[derive(Debug, Default)]
 pub struct Content {
-    /// The first private key, if it is readable.
-    pub key: Option<PrivateKeyDer<'static>>,
     /// The certificate chain of the first key. For a PEM file, all certificates in file order.
     pub certificates: Vec<CertificateDer<'static>>,
     /// The certificates that are trusted if this is a trust store. For a PEM file, all certificates.
-    pub trusted: Vec<CertificateDer<'static>>,
+    pub(super) trusted: Vec<CertificateDer<'static>>,
     /// All private keys.
     pub(super) entries: Vec<KeyEntry>,
 }
@@ -63,8 +61,7 @@ pub(super) struct KeyEntry {
 
 impl Content {
     pub(super) fn new(entries: Vec<KeyEntry>, trusted: Vec<CertificateDer<'static>>) -> Self {
-        let key = entries.first().and_then(|entry| entry.key.as_ref().ok()).map(PrivateKeyDer::clone_key);
         let certificates = entries.first().map(|entry| entry.certificates.clone()).unwrap_or_default();
-        Self { key, certificates, trusted, entries }
+        Self { certificates, trusted, entries }
     }
 }

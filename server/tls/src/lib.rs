@@ -37,8 +37,8 @@ use rustls::pki_types::CertificateDer;
 use rustls::server::NoServerSessionStorage;
 use rustls::{ClientConfig, ServerConfig};
 
-pub use certificate::{Certificate, Host};
-pub use client::{ClientTls, TlsStream};
+pub use certificate::Certificate;
+pub use client::ClientTls;
 pub use content::StoreProblem;
 use identity::Identities;
 use path::Role;
@@ -190,7 +190,7 @@ impl Keys {
     }
 
     /// Reloads the stores. On error, the previous stores stay active.
-    pub fn reload(&self) -> Result<(), TlsConfigError> {
+    fn reload(&self) -> Result<(), TlsConfigError> {
         let loaded = Arc::new(load(self.family, &self.settings, self.revocation.clone())?);
         *self.loaded.write().unwrap_or_else(PoisonError::into_inner) = loaded;
         Ok(())

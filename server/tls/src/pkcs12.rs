@@ -119,6 +119,6 @@ mod tests {
     fn reads_cross_signed_cas() {
         let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/vectors/security/certificates/server-circle.p12");
         let content = read(&std::fs::read(file).unwrap(), "testpass").unwrap();
-        assert_eq!((content.certificates.len(), content.key.is_some()), (3, true));
+        assert_eq!((content.certificates.len(), content.entries[0].key.is_ok()), (3, true));
     }
 }

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use quorate_net::{is_any, without_zone};
 
-use crate::{Certificate, Host};
+use crate::certificate::{Certificate, Host};
 
 /// What a server that connects to a host makes of its certificates, from the best case to the worst.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -60,8 +60,8 @@ mod tests {
             ("0.0.0.0", &[], [Perhaps; 4]),
         ] {
             let predicted = [&name, &address, &elsewhere, &local].map(|valid_for| {
-                let (subject, issuer, hosts) = (String::new(), String::new(), vec![valid_for.clone()]);
-                let certificate = Certificate { subject, issuer, from: 0, until: 0, hosts, common_name: None };
+                let (subject, hosts) = (String::new(), vec![valid_for.clone()]);
+                let certificate = Certificate { subject, from: 0, until: 0, hosts, common_name: None };
                 predict(&[certificate], host, |_| resolved.to_vec())
             });
             assert_eq!(predicted, wanted, "{host}");

@@ -87,7 +87,7 @@ impl StoreSettings {
     }
 
     /// Returns the paths of the store and its password file.
-    pub fn files(&self) -> impl Iterator<Item = &Path> {
+    pub(crate) fn files(&self) -> impl Iterator<Item = &Path> {
         [&self.location, &self.password_path].into_iter().flatten().map(PathBuf::as_path)
     }
 }

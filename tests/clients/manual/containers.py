@@ -1,4 +1,4 @@
-"""The image's entrypoint on loopback: changes of ZOO_SERVERS, and the moves to QUORATE_JOIN and back (docs/installing.md)."""
+"""The entrypoint of the image on loopback: changes of ZOO_SERVERS, and the moves to QUORATE_JOIN and back."""
 
 import os
 import shutil

@@ -18,7 +18,7 @@ def deploy(context: Context) -> None:
     """the page gives an ensemble that every tool works with, and that survives restarts and the loss of its leader"""
     site = hosts(context, 3)
     (config,), (start,), (verify,) = (blocks(PAGE, heading) for heading in ("Configure", "Start", "Verify"))
-    check("admin.serverPort" in config and "admin.serverAddress" not in config, "the other servers must reach the admin port")
+    check("admin.serverPort" in config and "admin.serverAddress" not in config, "the admin port must be reachable")
     for host in site:
         write_join_config(host, site)
         # The stand-in for systemd has no boot, so enabling the unit only starts it.

@@ -133,7 +133,7 @@ def mixed(context: Context) -> None:
     ours, released = (f"{shlex.quote(str(path))} serve {{cfg}}" for path in (binary(context), released_binary(context)))
     site = Site(context, [ours, released, java_with_admin_server()])
     config = "quorate status --config /etc/quorate/zoo.cfg"
-    for line in [f"quorate status {start}" for start in ("", "--admin zk2:8080", "--admin zk3:8080", "--server zk3:2181")] + [config]:
+    for line in [f"quorate status {start}" for start in ("", "zk2:8080", "zk3:8080", "--server zk3:2181")] + [config]:
         until(line, lambda line=line: site.column(line, "in_sync") == [True] * 3)
         equal([version.split()[0] for version in site.column(line, "version")], ["Quorate"] * 2 + ["ZooKeeper"], line)
     until("the heap of ZooKeeper", lambda: site.column("quorate status", "memory")[2]["used_bytes"])

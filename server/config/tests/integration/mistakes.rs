@@ -27,7 +27,7 @@ fn the_admin_server_leaves_loopback_only_on_request() {
 fn an_unknown_security_key_stops_the_start() {
     for (written, meant) in [
         ("ssl.truststore.location", "ssl.trustStore.location"),
-        ("zookeeper.ssl.quorum.server.trustStore.file", "ssl.quorum.server.trustStore."),
+        ("zookeeper.ssl.server.trustStore.file", "ssl.server.trustStore."),
         ("ssl.client.auth", "ssl.clientAuth"),
         ("sslQuorom", "sslQuorum"),
         ("metricsProvider.ssl.needClientAuth", "metricsProvider.ssl.need.client.auth"),

@@ -96,8 +96,6 @@ pub struct Listeners {
     listeners: Vec<Listener>,
     queries: SyncSender<Query>,
     running: RunningQuery,
-    console: Option<Box<dyn ConsoleHandler>>,
-    ports: Arc<BoundPorts>,
 }
 
 /// Binds the HTTP ports of a configuration, and creates the queue for queries to the server's thread.
@@ -138,10 +136,7 @@ pub fn open(config: &ServerConfig) -> io::Result<(Listeners, Receiver<Query>)> {
         }
     }
     let (queries, receiver) = sync_channel(QUERY_QUEUE_CAPACITY);
-    Ok((
-        Listeners { listeners, queries, running: RunningQuery::default(), console: None, ports: Arc::default() },
-        receiver,
-    ))
+    Ok((Listeners { listeners, queries, running: RunningQuery::default() }, receiver))
 }
 
 /// A handle to the running HTTP server. Dropping it stops the server's thread and releases the ports.
@@ -173,17 +168,19 @@ impl Listeners {
         self.running.clone()
     }
 
-    /// Adds the console, if there is one, and the ports that `/commands/ready` checks.
-    pub fn with(self, console: Option<Box<dyn ConsoleHandler>>, ports: Arc<BoundPorts>) -> Self {
-        Self { console, ports, ..self }
-    }
-
-    /// Starts serving HTTP requests about the server that `remote` controls. Returns `None` if no port is bound.
-    pub fn answer(mut self, config: Arc<ServerConfig>, remote: Remote) -> io::Result<Option<RunningServer>> {
+    /// Starts serving HTTP requests about the server that `remote` controls. `ports` tells `/commands/ready` which
+    /// client ports are open. Returns `None` if no HTTP port is bound.
+    pub fn answer(
+        self,
+        config: Arc<ServerConfig>,
+        remote: Remote,
+        console: Option<Box<dyn ConsoleHandler>>,
+        ports: Arc<BoundPorts>,
+    ) -> io::Result<Option<RunningServer>> {
         if self.listeners.is_empty() {
             return Ok(None);
         }
-        let (sid, console, ports) = (config.peer.sid, self.console.take(), Arc::clone(&self.ports));
+        let sid = config.peer.sid;
         let router = Router::new(config, self.query_client(remote), console, ports);
         let (stop, stopped) = oneshot::channel();
         let (report, started) = sync_channel(1);

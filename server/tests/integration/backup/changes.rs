@@ -109,7 +109,10 @@ fn a_position_belongs_to_one_history() {
     assert_eq!(changes(&old, &["--after", position]), Vec::<Value>::new());
 
     let assert_refused = || {
-        assert_eq!(rebuilt.command(&format!("changes?after={position}")).0, 410);
+        assert_eq!(
+            request_to(rebuilt.admin(), &format!("GET /commands/changes?after={position}"), BY_SUPER, "").0,
+            410
+        );
         for start in [["--after", position], ["--resume", &file]] {
             assert_fails(
                 command([&rebuilt], &[&["changes"][..], &start].concat()),

@@ -13,7 +13,7 @@ use quorate_support::time_text::now_ms;
 use rustix::process::Signal;
 
 use super::{SETTINGS, SUPER, standalone};
-use crate::http::process::{Client, Server, exchange, get, status};
+use crate::http::process::{Client, LOCAL_ADMINISTRATOR, Server, exchange, get, status};
 use crate::support::requests::read_frame;
 use crate::support::{STEADY_LEADER, TempDir, free_ports, send, wait_until};
 
@@ -35,7 +35,10 @@ fn a_status_is_sent_only_when_a_quorum_confirms_it() {
         format!("server.{i}=127.0.0.1:{}:{}{kind}\n", first + 3 + i, first + 7 + i)
     };
     // No server notices within the test that another has stopped responding.
-    let lines = format!("{SETTINGS}{}{STEADY_LEADER}leaderServes=no\n", (1..=4).map(member).collect::<String>());
+    let lines = format!(
+        "{SETTINGS}{LOCAL_ADMINISTRATOR}{}{STEADY_LEADER}leaderServes=no\n",
+        (1..=4).map(member).collect::<String>()
+    );
     let mut servers: Vec<Server> = (1..=4).map(|i| Server::start(&dir, i, first + i - 1, &lines)).collect();
     wait_until("all servers", || servers.iter().all(|server| server.command("changes").0 == 200));
     servers[..3].sort_by_cached_key(|server| server.command("leader").1["is_leader"] != true);

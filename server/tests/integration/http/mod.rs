@@ -184,7 +184,7 @@ fn an_ensemble_answers_as_zookeeper_does() {
 
 #[test]
 fn standalone_server_responds_as_zookeeper_does() {
-    let lines = "ssl.keyStore.password=hunter2\nDigestAuthenticationProvider.superDigest=super:hunter2\n# it was hunter2\nssl.pwd=hunter2\n\
+    let lines = "ssl.keyStore.password=hunter2\nDigestAuthenticationProvider.superDigest=super:hunter2\n# it was hunter2\nmy.pwd=hunter2\n\
                  snapCount=1000\n";
     let (_dir, server) = Server::in_new_dir("alone", lines);
     let mut client = Client::connect(server.client);

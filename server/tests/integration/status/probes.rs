@@ -35,7 +35,9 @@ fn probes_are_answered_while_a_query_runs() {
     let driver = Driver::new(|now| Recorded::new(config.peer.clone(), now, None), host, settings).unwrap();
     let remote = driver.remote();
     let mut lister = listeners.query_client(remote.clone());
-    let _http = listeners.answer(config, remote.clone()).unwrap();
+    let ports = Arc::new(http::BoundPorts::default());
+    ports.add(1);
+    let _http = listeners.answer(config, remote.clone(), None, ports).unwrap();
     let server = thread::spawn(move || driver.run());
     wait_until("the server to be ready", || get(admin, "/commands/ready").0 == 200);
 

@@ -170,6 +170,6 @@ fn an_empty_password_file_is_the_empty_password() {
     let dir = TempDir::new("empty-password");
     fs::write(dir.join("password"), "").unwrap();
     let settings = StoreSettings { password_path: Some(dir.join("password")), ..store("keys/openssl.p12") };
-    assert!(settings.read(&pki("keys/no-password.p12")).unwrap().key.is_some());
+    assert!(!settings.read(&pki("keys/no-password.p12")).unwrap().certificates.is_empty());
     assert!(settings.read(&pki("keys/openssl.p12")).unwrap_err().contains("password"));
 }
