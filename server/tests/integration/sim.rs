@@ -103,7 +103,7 @@ fn failed_write_to_stdout_is_an_error() {
 #[test]
 fn a_campaign_summary_of_an_earlier_release_is_read() {
     let sample = |release| format!("{}/tests/vectors/releases/{release}/campaign.json", env!("CARGO_MANIFEST_DIR"));
-    for release in ["0.2.0", "0.3.0", "0.4.0"] {
+    for release in ["0.2.0", "0.3.0", "0.4.0", "campaign-2"] {
         assert_eq!(lines(&sim_succeeds(&["merge", &sample(release), "--json"]))[0]["runs"], 2, "{release}");
     }
     let dir = TempDir::new("mixed");

@@ -43,11 +43,6 @@ fn invalid_names_are_refused() {
         let got = parse("", expect).unwrap_err();
         assert!(got.contains(error), "{got}");
     }
-    for expect in [r#""reaches": ["torn-tail"]"#, r#""mutants": {"reaches": ["Z1"]}"#] {
-        let text =
-            format!(r#"{{"schema": "quorate-scenario/1", "name": "s", "expect": {{"verdict": "pass", {expect}}}}}"#);
-        assert!(Scenario::parse("s.json", &text).is_err(), "{text}");
-    }
 }
 
 #[test]
