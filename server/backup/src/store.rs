@@ -56,7 +56,7 @@ pub(crate) fn open(location: &str) -> Result<Arc<dyn Store>, Error> {
         }
         #[cfg(not(feature = "s3"))]
         Some(("s3" | "gs" | "az", _)) => Err(Error::usage(
-            "this build has no support for object storage: use a released package, or build with --features s3",
+            "this build has no support for object storage: use a prebuilt package, or build with --features s3",
         )),
         Some(_) => Err(Error::usage(format!(
             "{location}: expected a directory or s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or az://CONTAINER/PREFIX"

@@ -76,7 +76,7 @@ pub enum SimCommand {
     Minimise(Minimise),
     /// Run many seeds on several threads, or one scenario file under many seeds
     #[command(after_help = help::FUZZ_HELP)]
-    Fuzz(Fuzz),
+    Fuzz(Box<Fuzz>),
     /// Run your application against simulated servers, through lines of JSON on standard input and output
     #[command(after_help = help::ATTACH_HELP)]
     Attach,
