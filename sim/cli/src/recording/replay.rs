@@ -404,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn other_build_or_version_is_noted_and_replayed() {
+    fn another_build_is_replayed_and_another_version_is_only_read() {
         let (header, body) = recorded("builds");
         let same = with(&header, &body);
         assert_eq!((same.verdict, same.same_build, same.steps), ("same", true, 2));
@@ -413,7 +413,8 @@ mod tests {
         assert_eq!((build.verdict, build.same_build), ("same", false));
         assert!(build.notes[0].contains("recorded by build"), "{:?}", build.notes);
         let version = with(&Header { version: "9.9.9".into(), ..header }, &body);
-        assert!(version.notes[0].contains("version 9.9.9"), "{:?}", version.notes);
+        assert_eq!((version.verdict, version.at_step, version.steps), ("read", None, 2));
+        assert!(version.notes[0].contains("replay it with quorate 9.9.9"), "{:?}", version.notes);
     }
 
     #[test]
@@ -435,11 +436,9 @@ mod tests {
         assert_eq!((other.verdict, other.at_step), ("diverged", Some(1)));
         assert!(other.text.unwrap().ends_with("start"));
         // The recording of another build is read to its end.
-        let other = with(&Header { build: header.build ^ 1, ..header.clone() }, &body);
+        let other = with(&Header { build: header.build ^ 1, ..header }, &body);
         assert_eq!((other.verdict, other.at_step, other.steps), ("diverged", Some(1), 2));
         assert!(other.notes[1].starts_with("another build made this recording"), "{:?}", other.notes);
-        let other = with(&Header { version: "9.9.9".into(), build: header.build ^ 1, ..header }, &body);
-        assert_eq!((other.verdict, other.at_step, other.steps), ("read", Some(1), 2));
     }
 
     #[test]
@@ -455,7 +454,7 @@ mod tests {
         let error = replay(&other_format, |_| None, 0, None, None).unwrap_err();
         let writer = format!("written by quorate {}, build {:016x}", header.version, header.build);
         assert!(
-            error.starts_with("the recording has format 1, but this version reads only formats 2 to 6")
+            error.starts_with("the recording has format 1, but this version reads only formats 2 to 7")
                 && error.contains(&writer),
             "{error}"
         );
