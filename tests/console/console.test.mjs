@@ -80,7 +80,7 @@ async function allIsWell(page) {
   let said;
   const isWell = async () => {
     said = await page.locator('.answer h1, .finding b').allInnerTexts();
-    return said.length > 0 && said.slice(1).every((title) => /(is responding slowly|disk is slow|disk is nearly full)$/.test(title));
+    return said.length > 0 && said[0] !== 'Status unknown.' && said.slice(1).every((title) => /(is responding slowly|disk is slow|disk is nearly full)$/.test(title));
   };
   await eventually('all is well', isWell).catch((error) => assert.fail(`${error.message}; the page says: ${said.join(' | ')}`));
   const [verdict, ...findings] = said;

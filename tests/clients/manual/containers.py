@@ -25,6 +25,7 @@ class Container(Server):
             "QUORATE": str(binary(self.context)),
             "ZOO_MY_ID": str(self.sid),
             "ZOO_ADMINSERVER_ENABLED": "false",
+            "ZOO_CFG_clientPort": str(self.client_port),
             "ZOO_CFG_clientPortAddress": "127.0.0.1",
             **dict.fromkeys(("ZOO_DATA_DIR", "ZOO_DATA_LOG_DIR"), str(self.data)),
             **dict.fromkeys(("ZOO_CONF_DIR", "ZOOCFGDIR", "ZOO_LOG_DIR"), str(self.conf)),

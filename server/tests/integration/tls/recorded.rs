@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::tls::recorded_clients::{
     cli_and_names, client_certificates, clients, groups_and_suites, ids_in_acls, key_stores, one_port, reloads,
-    subjects, suites_of_tls12, super_users, two_ports, without_netty,
+    subjects, suites_of_tls12, super_users, two_ports, unknown_keys, without_netty,
 };
 use crate::tls::recorded_servers::{ensemble, reloads_of_servers};
 use crate::tls::server::certificates;
@@ -109,7 +109,7 @@ const CLIENT_PORT: &[(&str, Replay)] = &[
     ("no authProvider.x509 in zoo.cfg, a secure port", super_users),
     ("X509AuthenticationProvider.superUser", super_users),
     ("superUser with blanks after the commas", super_users),
-    ("clientCertIdType=SAN (a setting of other distributions)", clients),
+    ("clientCertIdType=SAN (a setting of other distributions)", unknown_keys),
 ];
 
 /// The function that replays each table about quorum and election ports.

@@ -56,6 +56,12 @@ pub(crate) fn clients(table: &Table) {
     }
 }
 
+/// ZooKeeper ignores these keys, and so gives clients other identities than the operator meant.
+pub(crate) fn unknown_keys(table: &Table) {
+    let log = Server::start(&table.lines()).err().expect("the server must not start");
+    assert!(log.contains("clientCertIdType: unknown key"), "{log}");
+}
+
 /// Summarises a connection as its error or its authenticated identities.
 fn outcome(then: Option<&str>, identities: &[&str]) -> String {
     let known: Vec<&str> = identities.iter().copied().filter(|id| !id.starts_with("ip:")).collect();
