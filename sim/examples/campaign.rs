@@ -9,8 +9,6 @@
 
 use std::error::Error;
 
-use quorate_sim::generate::Version;
-use quorate_sim::internal::planted;
 use quorate_sim::scenario::{DETERMINISM, Scenario};
 use quorate_sim::{Checks, Options, Outcome, RunSpec, Verdict, run};
 
@@ -21,7 +19,7 @@ fn checked_run(name: &str, spec: &RunSpec) -> Outcome {
 }
 
 fn seed(seed: u64) -> Result<(), Box<dyn Error>> {
-    let outcome = checked_run(&seed.to_string(), &RunSpec::generated(Version::default(), seed));
+    let outcome = checked_run(&seed.to_string(), &RunSpec::from_seed(seed));
     match outcome.violation.filter(|_| outcome.verdict != Verdict::Excused) {
         Some(violation) => Err(format!("seed {seed} violates {}", violation.invariant).into()),
         None => Ok(()),
@@ -29,14 +27,14 @@ fn seed(seed: u64) -> Result<(), Box<dyn Error>> {
 }
 
 fn detects(path: &str, scenario: &Scenario, bug: &str) -> Result<(), Box<dyn Error>> {
-    let (name, spec) = (format!("{path} with {bug}"), planted(scenario, bug));
+    let (name, spec) = (format!("{path} with {bug}"), scenario.planted(bug));
     let outcome = checked_run(&name, &spec);
     let expects_difference = spec.checks.twice && scenario.expect.mutants[bug].iter().any(|id| id == DETERMINISM);
     if expects_difference && checked_run(&name, &spec).digest != outcome.digest {
         return Ok(());
     }
     match scenario.differences_with(bug, &outcome).iter().flatten().next() {
-        Some(difference) => Err(format!("{path}: {difference}; run `quorate sim renew`").into()),
+        Some(difference) => Err(format!("{path}: {difference}; run `cargo tools-planted renew`").into()),
         None => Ok(()),
     }
 }
@@ -44,7 +42,7 @@ fn detects(path: &str, scenario: &Scenario, bug: &str) -> Result<(), Box<dyn Err
 fn file(path: &str) -> Result<(), Box<dyn Error>> {
     let scenario = Scenario::parse(path, &std::fs::read_to_string(path)?).map_err(|problem| problem.to_string())?;
     if cfg!(feature = "mutants") {
-        return scenario.expect.planted_bugs().try_for_each(|bug| detects(path, &scenario, bug));
+        return scenario.expect.mutants.keys().try_for_each(|bug| detects(path, &scenario, bug));
     }
     if scenario.spec.mutant.is_some() {
         println!("{path} needs a planted bug");

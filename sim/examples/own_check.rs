@@ -2,7 +2,6 @@
 //!
 //! `cargo run -p quorate-sim --example own_check`
 
-use quorate_sim::generate::Version;
 use quorate_sim::{Check, Checks, Obs, Observation, Options, Outcome, RunSpec, Verdict, Violation, run};
 
 /// The maximum time that a client may wait for a reply, in virtual ms.
@@ -25,7 +24,7 @@ impl Check for MaxLatency {
 
 /// Runs a seed with the standard checks and the custom one. The first violation ends the run.
 fn run_with(max_latency: MaxLatency, seed: u64) -> Outcome {
-    let spec = RunSpec::generated(Version::default(), seed);
+    let spec = RunSpec::from_seed(seed);
     run(&spec, &mut (Checks::new(&spec), max_latency), Options::default())
 }
 

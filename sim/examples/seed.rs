@@ -2,14 +2,13 @@
 //!
 //! `cargo run -p quorate-sim --example seed`
 
-use quorate_sim::generate::Version;
 use quorate_sim::{Checks, Options, RunSpec, Verdict, run};
 
 /// The seed that determines the ensemble, the clients and the faults.
 const SEED: u64 = 7;
 
 fn main() {
-    let spec = RunSpec::generated(Version::default(), SEED);
+    let spec = RunSpec::from_seed(SEED);
     let outcome = run(&spec, &mut Checks::new(&spec), Options::default());
     println!(
         "seed {SEED}: {}, {} transactions, {} leader changes, {} effective faults, run digest {:#018x}",

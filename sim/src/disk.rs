@@ -10,7 +10,6 @@ pub(crate) mod formats;
 mod kept;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::{Hash as _, Hasher};
 
 use bytes::Bytes;
 use quorate_core::error::DiskError;
@@ -19,7 +18,7 @@ use quorate_core::event::{Dir, DiskOp, DiskReply, FileName};
 use crate::base::rng::{Purpose, Stream};
 
 /// An unsynced change to a file.
-#[derive(Clone, Hash, Debug)]
+#[derive(Clone, Debug)]
 enum FileChange {
     Write(u64, Bytes),
     /// Sets the file length, by truncating or by extending with zeros.
@@ -27,7 +26,7 @@ enum FileChange {
 }
 
 /// The cached and the durable contents of a file.
-#[derive(Clone, Hash, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct File {
     cache: Vec<u8>,
     durable: Vec<u8>,
@@ -484,51 +483,6 @@ impl SimDisk {
         Ok(())
     }
 
-    /// Hashes all state that operations and power losses can reveal, so disks with equal hashes behave identically.
-    /// Inode numbers are not observable, so files are hashed in the order of their first reference.
-    pub(crate) fn hash<H: Hasher>(&self, hasher: &mut H) {
-        let Self {
-            directories,
-            files,
-            next: _,
-            sector,
-            full,
-            lying,
-            lied,
-            hides_rot: _,
-            bad_ranges,
-            faults_hit,
-            kept: _,
-            lost_log: _,
-        } = self;
-        let mut known: Vec<Inode> = Vec::new();
-        let mut file = |inode: Inode, hasher: &mut H| {
-            let at = known.iter().position(|i| *i == inode);
-            at.unwrap_or(known.len()).hash(hasher);
-            if at.is_none() {
-                known.push(inode);
-                files.get(&inode).hash(hasher);
-            }
-        };
-        for Directory { exists, entry_durable, cache, durable, unsynced } in directories {
-            (exists, entry_durable, cache.len(), durable.len(), unsynced.len()).hash(hasher);
-            for (name, inode) in cache.iter().chain(durable) {
-                name.hash(hasher);
-                file(*inode, hasher);
-            }
-            for binding in unsynced {
-                binding.len().hash(hasher);
-                for (name, inode) in binding {
-                    (name, inode.is_some()).hash(hasher);
-                    if let Some(inode) = inode {
-                        file(*inode, hasher);
-                    }
-                }
-            }
-        }
-        (sector, full, lying, lied, bad_ranges, faults_hit).hash(hasher);
-    }
-
     /// Removes files that no directory entry refers to.
     fn remove_unlinked_files(&mut self) {
         let mut named: Vec<Inode> = Vec::new();
@@ -557,7 +511,7 @@ impl SimDisk {
 
     /// Returns whether the disk has unsynced changes that a power loss could lose.
     #[must_use]
-    pub fn has_unsynced(&self) -> bool {
+    pub(crate) fn has_unsynced(&self) -> bool {
         self.files.values().any(|f| !f.unsynced.is_empty())
             || self.directories.iter().any(|d| d.may_vanish() || !d.unsynced.is_empty())
     }
@@ -623,44 +577,6 @@ impl SimDisk {
         }
     }
 
-    /// Returns whether a run of generator 1 executes this operation immediately, without faults and without counting it
-    /// as an effect.
-    ///
-    /// Scenario files schedule faults at the n-th effect and at times derived from the seed, so operations that servers
-    /// did not have in schema 1 must not shift either.
-    pub(crate) fn is_untimed(op: &DiskOp) -> bool {
-        match op {
-            DiskOp::Create(name)
-            | DiskOp::WriteAt(name, ..)
-            | DiskOp::Fsync(name)
-            | DiskOp::Rename(name, _)
-            | DiskOp::ReadRange(name, ..) => name.dir == Dir::Side && Self::is_lineage(&name.name),
-            DiskOp::Preserve { .. } => true,
-            _ => false,
-        }
-    }
-
-    pub(crate) fn is_lineage(name: &str) -> bool {
-        name.starts_with("lineage")
-    }
-
-    /// Executes an [untimed](Self::is_untimed) operation and makes it durable.
-    pub(crate) fn execute_untimed(&mut self, op: &DiskOp) -> Result<DiskReply, DiskError> {
-        let (lying, full) = (std::mem::take(&mut self.lying), self.full);
-        self.full &= !matches!(op, DiskOp::Preserve { .. });
-        let result = self.execute(op);
-        self.lying = lying;
-        self.full = full;
-        let Directory { unsynced, durable, .. } = &mut self.directories[slot(Dir::Side)];
-        for binding in unsynced.extract_if(.., |binding| binding.iter().all(|(name, _)| Self::is_lineage(name))) {
-            bind(durable, &binding);
-        }
-        if matches!(op, DiskOp::Rename(..)) {
-            self.remove_unlinked_files();
-        }
-        result
-    }
-
     /// Returns whether this operation writes to the log, which acknowledgements depend on. Truncation does not count,
     /// because it may remove only padding.
     pub(crate) fn is_log_path(op: &DiskOp) -> bool {
@@ -694,8 +610,7 @@ impl SimDisk {
 
     /// Flips bits, usually one, in a random durable file in `dirs` that is neither all zeros nor `spared`. Returns a
     /// description of the location, or `None` if there is no such file.
-    #[doc(hidden)]
-    pub fn rot(&mut self, dirs: &[Dir], spared: impl Fn(&str) -> bool, stream: &mut Stream) -> Option<String> {
+    pub(crate) fn rot(&mut self, dirs: &[Dir], spared: impl Fn(&str) -> bool, stream: &mut Stream) -> Option<String> {
         let (name, inode) = self.durable_file(dirs, spared, stream)?;
         let file = self.files.get_mut(&inode)?;
         // Skip the preallocated zeros after the last used byte.

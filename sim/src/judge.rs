@@ -44,7 +44,7 @@ use quorate_core::event::Event;
 use crate::Options;
 use crate::check::observe::{Check, Outcome, Violation};
 use crate::check::trigger::{Exceptions, Triggers};
-use crate::spec::{RunSettings, RunSpec};
+use crate::spec::RunSpec;
 use crate::world::World;
 use crate::world::hook::{Finding, Judges, Moment, Ruling};
 pub(crate) use liveness::has_recovered;
@@ -145,27 +145,27 @@ impl Panel {
     }
 
     fn comparing(spec: &RunSpec, compared: &twins::Compared) -> Self {
-        let settings = &RunSettings::of(spec);
+        let settings = &spec.settings;
         if settings.operator_mishaps.is_some() {
             // The other judges take all machines for one ensemble.
             return Self { mishaps: Some(mishaps::Mishaps::default()), ..Self::default() };
         }
         Self {
-            fairness: fairness::Fairness::new(spec, settings),
+            fairness: fairness::Fairness::new(spec),
             reports: reports::Reports::new(spec),
             memory: memory::Memory::new(settings),
             join: Some(join::Join),
             timeouts: Some(timeouts::Timeouts),
             failover: failover::Failover::new(spec),
-            service: service::Service::new(spec, settings),
-            detection: detection::Detection::new(spec, settings),
-            claims: claims::Claims::new(spec, settings),
+            service: service::Service::new(spec),
+            detection: detection::Detection::new(spec),
+            claims: Some(claims::Claims::new(spec)),
             disks: Some(disks::Disks::new(spec)),
             integrity: Some(integrity::Integrity::new(spec)),
             mixed: Some(mixed::Mixed),
             procedures: Some(procedures::Procedures),
             mishaps: None,
-            protocol: protocol::Protocol::new(spec, settings),
+            protocol: protocol::Protocol::new(spec),
             twins: twins::Twins::new(spec, Self::of_twin, compared.clone()),
             liveness: liveness::Liveness::default(),
             findings: Findings::default(),

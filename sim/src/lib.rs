@@ -2,10 +2,9 @@
 //! simulated network, disks, clocks, clients and faults, all determined by one seed.
 //!
 //! ```
-//! use quorate_sim::generate::Version;
 //! use quorate_sim::{Checks, Options, RunSpec, Verdict, run};
 //!
-//! let spec = RunSpec::generated(Version::default(), 7);
+//! let spec = RunSpec::from_seed(7);
 //! let outcome = run(&spec, &mut Checks::new(&spec), Options::default());
 //! assert_eq!(outcome.verdict, Verdict::Pass, "{:?}", outcome.violation);
 //! ```
@@ -14,7 +13,7 @@
 //! `(Checks::new(&spec), rule)`, as `examples/own_check.rs` shows. To test your own application under faults, use a
 //! [`Simulation`].
 //!
-//! These pages show the supported API. Hidden items serve `quorate sim`; those of earlier releases stay importable.
+//! These pages show the supported API. Hidden items serve Quorate's own commands, and can change in any release.
 
 #![forbid(unsafe_code)]
 
@@ -34,22 +33,6 @@ pub mod search;
 pub mod simulation;
 pub mod spec;
 mod world;
-
-/// What `quorate sim` and `quorate dev` need, and what is not offered to users.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::base::names::fault_name;
-    pub use crate::check::case::cases;
-    pub use crate::judge::{
-        ByFault, Comparison, REFERENCE, Shortfall, compare_with_zookeeper, is_about_twins, run_compared,
-    };
-    pub use crate::report::costs::Costs;
-    pub use crate::report::story::builder::encounters;
-    pub use crate::report::story::encounters::Encounter;
-    pub use crate::scenario::bugs::planted;
-    pub use crate::scenario::idle::fault_entries;
-    pub use crate::search::variants::{control, variant, with_current_generator};
-}
 
 /// Compares a run with its twin on a model of ZooKeeper (docs/production-runs.md).
 #[doc(hidden)]
@@ -76,17 +59,12 @@ pub use check::{Checks, observe};
 pub use judge::{run, run_counted};
 pub use report::{HEADER, Picture};
 pub use simulation::Simulation;
-pub use spec::{RunSpec, generate};
+pub use spec::RunSpec;
 
-// `quorate sim` and the tests use these. They are not supported, but their released paths must stay.
 #[doc(hidden)]
 pub use crate::{
     base::rng,
-    check::{answer, coverage, trigger},
     judge::protocol::{ProtocolRule, protocol_rules},
-    scenario::{freeze, json_position},
-    search::{corpus, exhaust, shrink},
-    spec::{catalogue, effect, initial, workload},
     world::conversation,
 };
 

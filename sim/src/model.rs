@@ -30,16 +30,16 @@ use quorate_core::wire::opcode::WriteOp;
 use quorate_core::wire::records::{Acl, CONTAINER_OWNER, Stat};
 use quorate_core::wire::txn::{CreateMode, SubTxn, Txn, TxnHeader};
 
-pub use acl::{DIGESTS, LOGINS, SUPER, SaslStep, authenticate, ip, permits, sasl_step, shown};
+pub(crate) use acl::{LOGINS, SUPER, ip, permits, shown};
 pub(crate) use acl::{MORE_PROVIDER_IDS, PROVIDER_IDS};
 pub(crate) use bounds::{PATH_BYTES, PATH_DEPTH, QUOTA_BYTES};
 pub use compare::Difference;
-pub use exact::check_encoding;
+pub(crate) use exact::check_encoding;
 pub(crate) use explain::SideEffects;
-pub use explain::{Estimate, makes_ephemeral, part_code};
+pub(crate) use explain::{makes_ephemeral, part_code};
 use footprint::Footprint;
 pub(crate) use members::ActiveMembers;
-pub use path::{parent_of, valid_path};
+pub(crate) use path::parent_of;
 use quota::Quotas;
 pub use read::WatchList;
 pub(crate) use settings::{CERTIFICATES, SASL_SUPER, Settings, X509_SUPER};
@@ -314,7 +314,7 @@ impl Model {
 
     /// Sets the server settings that the model assumes.
     #[must_use]
-    pub fn with_rules(mut self, rules: Rules) -> Self {
+    pub(crate) fn with_rules(mut self, rules: Rules) -> Self {
         self.rules = rules;
         self
     }
@@ -359,12 +359,12 @@ impl Model {
     }
     /// Returns whether this session is active.
     #[must_use]
-    pub fn is_alive(&self, session: SessionId) -> bool {
+    pub(crate) fn is_alive(&self, session: SessionId) -> bool {
         self.sessions.contains_key(&session.0)
     }
     /// Returns whether this session was ever created.
     #[must_use]
-    pub fn was_granted(&self, session: SessionId) -> bool {
+    pub(crate) fn was_granted(&self, session: SessionId) -> bool {
         self.granted.contains_key(&session.0)
     }
     /// Returns the zxid that closed this session, or `None` if it is active or never existed.
@@ -377,7 +377,7 @@ impl Model {
     ///
     /// # Errors
     /// Returns the reason why the znode must not be deleted.
-    pub fn may_reap(&self, path: &str, time: i64) -> Result<(), String> {
+    pub(crate) fn may_reap(&self, path: &str, time: i64) -> Result<(), String> {
         let Some(state) = self.state(path) else { return Err(format!("{path} does not exist")) };
         if state.children > 0 {
             return Err(format!("{path} has {} children", state.children));

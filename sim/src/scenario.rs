@@ -1,41 +1,37 @@
 //! Strict parsing and writing of JSON scenario files (docs/scenarios.md).
 //!
 //! A file holds a complete [`RunSpec`], a name and the expected outcome. A setting that a run cannot honour is never
-//! ignored: it is an error that names the file, line, column and field. Each version of the format has a submodule.
+//! ignored: it is an error that names the file, line, column and field. `upgrade` brings a stored file to
+//! today's form, which `format` reads and writes.
 
 mod bounds;
-pub(crate) mod bugs;
+mod duplicates;
 mod expectations;
-mod fault_options;
+mod format;
 #[doc(hidden)]
 pub mod freeze;
-pub(crate) mod idle;
+mod idle;
 mod invariants;
-#[doc(hidden)]
-pub mod json_position;
+mod json_position;
 mod problem;
-pub(crate) mod reaches;
+mod reaches;
 mod script;
-mod strict;
-mod v1;
-mod v2;
+mod upgrade;
 mod validate;
 
 use std::collections::BTreeMap;
 use std::fmt;
 
-use quorate_core::mutant::Planted;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-pub use bounds::{BOUNDS, Bound};
 pub use expectations::{ExpectedAnswer, ExpectedZnode, Range};
+pub use format::json_schema;
+pub(crate) use format::{quiet_run, read_fault};
 pub use invariants::INVARIANTS;
 pub use problem::{Problem, Problems, is_schema_2, text};
 #[doc(hidden)]
 pub use script::{Action, Call, Clients, Operation, Script, Step};
-pub use v2::json_schema;
-pub(crate) use v2::{quiet_run, read_fault};
 
 #[doc(hidden)]
 pub use crate::{
@@ -46,20 +42,18 @@ pub use crate::{
 pub use {expectations::Figures, problem::Locator};
 
 use crate::check::observe::{Outcome, Verdict};
-use crate::spec::generate::Version;
 use crate::spec::{At, RunSpec};
 
 /// The invariant that is violated when two runs of the same spec differ.
 #[doc(hidden)]
 pub const DETERMINISM: &str = "determinism";
 
-/// The identifier of schema 1, the format of the first releases.
+/// The identifier of the format.
 #[doc(hidden)]
-pub const SCHEMA: &str = "quorate-scenario/1";
+pub const SCHEMA: &str = "quorate-scenario/2";
 
-/// The identifier of schema 2, the format for people.
-#[doc(hidden)]
-pub const SCHEMA_2: &str = "quorate-scenario/2";
+/// The identifier of the first format, which is only read.
+const SCHEMA_1: &str = "quorate-scenario/1";
 
 /// The version of this build, as written in scenario files.
 #[doc(hidden)]
@@ -67,6 +61,7 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// A run together with its expected outcome.
 #[derive(Clone, PartialEq, Debug)]
+#[non_exhaustive]
 pub struct Scenario {
     /// The scenario's name, which by convention matches its file name.
     pub name: String,
@@ -85,8 +80,9 @@ pub struct Scenario {
 /// The expected outcome of a scenario. Absent fields are not checked.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
 pub struct Expect {
-    /// One of `pass`, `violation`, `liveness-failure`, `excused`, `panic`.
+    /// One of `pass`, `violation`, `liveness-failure`, `inconclusive`, `panic`.
     pub verdict: String,
     /// The id of the invariant that must be violated.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -114,7 +110,7 @@ pub struct Expect {
     /// The cases, protocol rules, knobs and exceptions that the run must reach.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub reaches: Vec<String>,
-    /// The length of the longest outage in ms. This and the following fields exist only in schema 2.
+    /// The length of the longest outage in ms.
     #[serde(skip)]
     pub longest_outage_ms: Option<Range>,
     /// The number of writes that were acknowledged and then lost.
@@ -164,17 +160,17 @@ impl Scenario {
     }
 
     /// Returns the run with a planted bug.
+    ///
+    /// A file that expects only harm from the bug, and none of P1 to P7, exists to show that the harm is detected. Those
+    /// rules would end the run before any harm is done, so they are off.
     #[must_use]
     #[doc(hidden)]
     pub fn planted(&self, bug: &str) -> RunSpec {
-        bugs::planted(self, bug)
-    }
-
-    /// Returns each entry of the file's `faults`.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn fault_entries(&self, locator: &Locator) -> Vec<(Vec<u32>, String)> {
-        idle::fault_entries(self, locator)
+        let mut spec = RunSpec { mutant: Some(bug.into()), ..self.spec.clone() };
+        if self.expect.mutants.get(bug).is_some_and(|ids| !ids.iter().any(|id| id.starts_with('P'))) {
+            spec.settings.outcomes_only = Some(true);
+        }
+        spec
     }
 
     /// Parses the text of a scenario file. `file` is used in error messages and as the default name.
@@ -185,43 +181,25 @@ impl Scenario {
         Self::parse_all(file, text).map_err(|mut problems| problems.0.swap_remove(0))
     }
 
-    /// Like [`Scenario::parse`], but reports every problem in a file of schema 2.
+    /// Like [`Scenario::parse`], but reports every problem.
     ///
     /// # Errors
     /// Returns at least one problem.
     pub fn parse_all(file: &str, text: &str) -> Result<Self, Problems> {
         let unclosed =
             |byte| Problem::byte(file, text, byte, String::new(), "this comment is never closed with */".into());
-        let plain = v2::blank(text).map_err(unclosed)?;
+        let plain = format::blank(text).map_err(unclosed)?;
         problem::check_list_lengths(file, &plain)?;
-        let value = match serde_json::from_str::<Value>(&plain) {
-            Err(e) if !plain.contains(SCHEMA) => return Err(v2::syntax_error(file, &plain, &e).into()),
-            parsed => parsed.unwrap_or_default(),
-        };
-        let holds_only_a_seed = value.as_object().is_some_and(|keys| {
-            keys.contains_key("seed") && keys.keys().all(|key| key == "seed" || key == "generator")
-        });
-        if value["schema"] == SCHEMA_2 || holds_only_a_seed {
-            return v2::parse(file, &plain, &value);
-        }
-        if value.is_object() && value["schema"] != SCHEMA {
-            strict::version(&value).map_err(|(field, what)| Problem::at(file, text, field, what))?;
-        }
-        v1::parse(file, text).map_err(|mut problem| {
-            if value["faults"].is_array()
-                || value["topology"].get("servers").is_some()
-                || (plain != text && value.is_object())
-            {
-                problem.what += &format!("; this looks like schema 2, so set \"schema\" to {SCHEMA_2:?}");
-            }
-            problem.into()
-        })
+        let stored: Value = serde_json::from_str(&plain).map_err(|e| format::syntax_error(file, &plain, &e))?;
+        let is_converted = stored["schema"] == SCHEMA_1;
+        let (value, _) = upgrade::upgrade(stored).map_err(|(field, what)| Problem::at(file, text, field, what))?;
+        format::parse(file, &plain, &value, is_converted)
     }
 
-    /// Serialises the scenario in schema 2, with only the values that differ from the defaults.
+    /// Serialises the scenario with only the values that differ from the defaults.
     #[must_use]
     pub fn to_text(&self) -> String {
-        v2::text(self)
+        format::text(self)
     }
 
     /// Returns the same scenario under another seed. A file that holds only a seed becomes the run of that seed.
@@ -229,8 +207,7 @@ impl Scenario {
     #[doc(hidden)]
     pub fn with_seed(&self, seed: u64) -> Self {
         let generated = |seed| {
-            let mut spec =
-                RunSpec { mutant: self.spec.mutant.clone(), ..RunSpec::generated(Version::of(&self.spec), seed) };
+            let mut spec = RunSpec { mutant: self.spec.mutant.clone(), ..RunSpec::from_seed(seed) };
             spec.checks.znodes.clone_from(&self.spec.checks.znodes);
             spec
         };
@@ -239,20 +216,6 @@ impl Scenario {
         let spec = if is_generated { generated(seed) } else { RunSpec { seed, ..self.spec.clone() } };
         let trace_hash = self.expect.trace_hash.clone().filter(|_| seed == self.spec.seed);
         Self { spec, expect: Expect { trace_hash, ..self.expect.clone() }, ..self.clone() }
-    }
-
-    /// Serialises the scenario in schema 1 with all default values written out, or in schema 2 if it needs that.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn to_json(&self) -> String {
-        v1::text(self).unwrap_or_else(|| self.to_text())
-    }
-
-    /// Like [`Scenario::to_json`], but with only the values that differ from the defaults.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn to_brief_json(&self) -> String {
-        v1::brief_text(self).unwrap_or_else(|| self.to_text())
     }
 
     /// Creates a scenario from a completed run, with the run's outcome as the expectation.
@@ -307,7 +270,7 @@ impl Scenario {
         // one.
         let counts_effects = self.binary == 0 && idle.iter().any(|fault| matches!(fault.at, At::Effect { .. }));
         let faults_missed = !idle.is_empty() && (other_build || counts_effects);
-        let is_safe = |verdict: &str| matches!(verdict, "pass" | "excused");
+        let is_safe = |verdict: &str| matches!(verdict, "pass" | "inconclusive");
         match difference.field.as_str() {
             "expect.trace_hash" => other_build,
             "expect.verdict" => other_build && is_safe(&self.expect.verdict) && is_safe(verdict_of(outcome)),
@@ -409,97 +372,5 @@ pub fn verdict_of(outcome: &Outcome) -> &'static str {
     match &outcome.violation {
         Some(v) if v.invariant == "panic" && outcome.verdict == Verdict::Violation => "panic",
         _ => outcome.verdict.name(),
-    }
-}
-
-/// Returns an error message if `id` is not an invariant that a run can violate.
-#[must_use]
-#[doc(hidden)]
-pub fn unknown_invariant(id: &str) -> Option<String> {
-    invariants::unknown(id, true)
-}
-
-/// Returns whether a planted bug with this id exists.
-fn is_mutant(id: &str) -> bool {
-    Planted::by_id(id).is_some()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const MINIMAL: &str =
-        "{\n \"schema\": \"quorate-scenario/1\",\n \"name\": \"a\",\n \"expect\": {\"verdict\": \"pass\"}\n}";
-
-    fn problem(text: &str) -> Problem {
-        Scenario::parse("x.json", text).expect_err("the scenario must be rejected")
-    }
-
-    #[test]
-    fn defaults_are_written_out_and_read_back() {
-        let s = Scenario::parse("x.json", MINIMAL).expect("valid");
-        let text = s.to_json();
-        assert!(text.contains("\"max_ticks\"") && text.contains("\"swarm\""));
-        assert_eq!(Scenario::parse("y.json", &text).expect("the serialised scenario must parse"), s);
-    }
-
-    #[test]
-    fn a_key_that_schema_1_lacks_is_written_in_schema_2() {
-        let mut s = Scenario::parse("x.json", MINIMAL).expect("valid");
-        s.spec.topology.keeper_clients = 1;
-        for text in [s.to_json(), s.to_brief_json()] {
-            assert_eq!(Scenario::parse("x.json", &text).expect("valid").spec.topology.keeper_clients, 1);
-        }
-    }
-
-    #[test]
-    fn schema_key_is_ignored() {
-        let with = MINIMAL.replacen('{', "{\n \"$schema\": \"../schema.json\",", 1);
-        assert_eq!(Scenario::parse("x.json", &with), Scenario::parse("x.json", MINIMAL));
-    }
-
-    #[test]
-    fn every_error_has_a_position() {
-        let with = |extra: &str| MINIMAL.replace("\"name\": \"a\",", &format!("\"name\": \"a\",\n {extra},"));
-        for (text, line, field, word) in [
-            (MINIMAL.replace("scenario/1", "scenario/3"), 2, "schema", "quorate-scenario/1"),
-            (with("\"colour\": 3"), 4, "colour", "unknown field"),
-            (with("\"topology\": {\"voters\": \"x\"}"), 4, "topology.voters", "invalid type"),
-            (with("\"limits\": {\"turn_work\": 1}"), 4, "limits.turn_work", "unknown field"),
-            (with("\"topology\": {\"voters\": 0}"), 4, "topology.voters", "at least one"),
-            (MINIMAL[..60].to_string(), 4, "expect", "EOF"),
-            (with("\"seed\": \"0xzz\""), 4, "seed", ""),
-            (
-                with(
-                    "\"faults\": {\"explicit\": [\n {\"id\": 1, \"at\": {\"tick\": 3}, \"do\": \"kill\", \"node\": \"s4\"}]}",
-                ),
-                5,
-                "faults.explicit[0].node",
-                "s4",
-            ),
-            (
-                with(
-                    "\"faults\": {\"explicit\": [\n {\"id\": 1, \"at\": {\"tick\": -3}, \"do\": \"kill\", \"node\": \"s1\"}]}",
-                ),
-                5,
-                "faults.explicit[0].at",
-                "before the start",
-            ),
-            (
-                with(
-                    "\"faults\": {\"explicit\": [{\"id\": 1, \"at\": {\"after\": 2, \"ticks\": 1}, \"do\": \"kill\", \"node\": \"s1\"}]}",
-                ),
-                4,
-                "faults.explicit[0].at",
-                "no other faults",
-            ),
-            (with("\"workload\": {\"generate\": {\"mix\": {\"jump\": 1}}}"), 4, "workload.generate.mix.jump", "jump"),
-            (MINIMAL.replace("\"pass\"", "\"maybe\""), 4, "expect.verdict", "maybe"),
-        ] {
-            let p = problem(&text);
-            assert_eq!((p.line, p.field.as_str()), (line, field), "{p} of {text}");
-            assert!(p.what.contains(word), "{p}");
-            assert!(p.to_string().starts_with("x.json:"), "{p}");
-        }
     }
 }

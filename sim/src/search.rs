@@ -1,6 +1,4 @@
-//! Searches over many runs: for every order of events, for a smaller or a nearby run, and for seeds worth keeping.
+//! Searches over many runs, for a smaller or a nearby one.
 
-pub mod corpus;
-pub mod exhaust;
 pub mod shrink;
 pub mod variants;

@@ -5,16 +5,12 @@
 //! `timing.tick_ms`.
 
 #[doc(hidden)]
-pub mod catalogue;
-#[doc(hidden)]
 pub mod effect;
 mod fault;
 mod faults;
-pub mod generate;
-mod generation;
+pub(crate) mod generate;
 mod host;
-#[doc(hidden)]
-pub mod initial;
+pub(crate) mod initial;
 pub(crate) mod kind;
 pub(crate) mod latency;
 mod limits;
@@ -23,8 +19,7 @@ pub(crate) mod quorum;
 pub mod request;
 mod settings;
 pub(crate) mod setup;
-#[doc(hidden)]
-pub mod workload;
+pub(crate) mod workload;
 
 use crate::base::rng::Stream;
 use std::collections::BTreeMap;
@@ -34,23 +29,23 @@ pub use crate::base::names::fault_name;
 pub(crate) use fault::Lookups;
 #[doc(hidden)]
 pub use fault::{Choice, CrashPoint, Fault};
+pub(crate) use faults::describe;
 pub use faults::{
-    At, FaultKind, FaultSpec, Faults, Generator, KINDS, PartitionMode, SCHEDULES, STEP_KINDS, Schedule, Target, When,
+    At, FaultKind, FaultSpec, Faults, Generator, KINDS, PartitionMode, SCHEDULES, Schedule, Target, When,
 };
-pub(crate) use faults::{HOLDER, describe};
-pub(crate) use generation::Generation;
 #[doc(hidden)]
 pub use host::Host;
 pub use limits::Limits;
 pub use request::Requests;
-pub(crate) use settings::stored::is_setting;
-pub(crate) use settings::{RunSettings, Setting, Values};
+pub use settings::RunSettings;
+pub(crate) use settings::{Setting, Values};
 
 use serde::{Deserialize, Serialize};
 
 /// The specification of one run. Together with its seed, it determines everything that happens in the run.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
 pub struct RunSpec {
     /// The seed of every random choice in the run.
     #[serde(with = "hex")]
@@ -67,6 +62,8 @@ pub struct RunSpec {
     pub disk: DiskSpec,
     /// The server limits that determine how often rare code paths run.
     pub limits: Limits,
+    /// Further settings of all servers, and their knobs.
+    pub settings: RunSettings,
     /// The faults to inject.
     pub faults: Faults,
     /// The operations that clients perform.
@@ -78,6 +75,7 @@ pub struct RunSpec {
 /// The servers and clients of a run, and the server features that are enabled.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
 pub struct Topology {
     /// The number of voters, which are named s1, s2 and so on.
     pub voters: u32,
@@ -150,8 +148,6 @@ pub struct Topology {
     /// majority of the groups. If the list is empty, a quorum is a simple majority of the voters.
     pub groups: Vec<String>,
     /// The weight of each voter in its group; the default is 1. A voter with weight 0 never becomes leader.
-    /// The other keys hold the named settings ([`RunSpec::setting`]) and the generator's version, so insert a weight
-    /// instead of replacing the map.
     pub weights: BTreeMap<String, u64>,
     /// The disk contents before the first start, by server name (`s1`, …). An unlisted server gets an empty directory.
     pub initial: BTreeMap<String, InitialDisk>,
@@ -201,6 +197,7 @@ impl Default for Topology {
 /// The contents of one server's disk before the run.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
 pub struct InitialDisk {
     /// The zxids in the log, ascending, as decimal `epoch.counter`. Each transaction creates the znode
     /// `/log-EPOCH-COUNTER`, and is identical on all servers that have its zxid.
@@ -211,9 +208,6 @@ pub struct InitialDisk {
     /// the snapshot. After a gap, the log continues in a new file that follows a snapshot.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub snapshots: Vec<String>,
-    /// Shorthand for `snapshots` with a single zxid.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub snapshot: Option<String>,
     /// The server's acceptedEpoch.
     pub acc: i64,
     /// The server's currentEpoch.
@@ -243,6 +237,7 @@ pub enum LeftBy {
 /// The tick length, timeouts and duration of a run.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
 pub struct Timing {
     /// The tickTime in ms.
     pub tick_ms: i64,
@@ -316,18 +311,17 @@ pub enum Dist {
 /// The behaviour of the network without faults.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
 pub struct Network {
     /// The one-way delay, sampled for each batch of bytes. A connection still delivers its bytes in order.
     pub delay: Dist,
     /// Overrides of the delay for individual directions.
     pub links: Vec<LinkDelay>,
-    /// Has no effect: servers always decode the bytes that they receive.
-    pub typed: bool,
 }
 
 impl Default for Network {
     fn default() -> Self {
-        Self { delay: Dist::Exp { min_us: 100, mean_us: 1000 }, links: Vec::new(), typed: false }
+        Self { delay: Dist::Exp { min_us: 100, mean_us: 1000 }, links: Vec::new() }
     }
 }
 
@@ -346,6 +340,7 @@ pub struct LinkDelay {
 /// The behaviour of the disks without faults.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
 pub struct DiskSpec {
     /// The sector size in bytes. A power loss keeps or loses each sector as a whole.
     pub sector: u32,
@@ -390,6 +385,7 @@ pub enum Budget {
 /// The operations that clients perform in a run.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
 pub struct Workload {
     /// The settings for randomly generated operations.
     pub generate: Generate,
@@ -403,6 +399,7 @@ pub struct Workload {
 /// The settings for randomly generated client operations.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
 pub struct Generate {
     /// The weight of each operation ([`crate::spec::workload::OPS`]). If empty, the weights are generated from the
     /// seed.
@@ -456,7 +453,6 @@ pub struct ExplicitOp {
     /// The number of the client, starting at 1.
     pub client: u32,
     /// The time at which the client sends the request. A client that cannot send then sends as soon as possible.
-    #[serde(deserialize_with = "faults::instant")]
     pub at: At,
     /// The name of the operation, or `attach`, which makes the client connect from now on to the server named in
     /// `path`, if allowed.
@@ -493,7 +489,7 @@ pub struct ExplicitOp {
 }
 
 impl ExplicitOp {
-    /// The name of the operation that moves a client to the server or role in `path` at once. Schema 1 lacks it.
+    /// The name of the operation that moves a client to the server or role in `path` at once.
     pub const CONNECT: &str = "connect";
 }
 
@@ -504,6 +500,7 @@ const fn any_version() -> i32 {
 /// The properties that a run checks.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
 pub struct Checks {
     /// Whether safety invariants are checked.
     pub safety: bool,
@@ -587,8 +584,7 @@ impl RunSpec {
     /// Returns whether TTL znodes are enabled. Server id 255 would collide with the TTL marker (docs/protocol/client.md
     /// 2.2).
     #[must_use]
-    #[doc(hidden)]
-    pub const fn has_ttl(&self) -> bool {
+    pub(crate) const fn has_ttl(&self) -> bool {
         self.servers() <= 254 && !self.topology.plain_types
     }
     /// Returns whether the server with the zero-based index `node` is a voter.

@@ -53,7 +53,7 @@ use crate::report::costs::Ledger;
 use crate::report::{Reporter, Wire};
 use crate::spec::effect::Effect;
 use crate::spec::quorum::Quorum;
-use crate::spec::{At, ExplicitOp, RunSettings, RunSpec, When};
+use crate::spec::{At, ExplicitOp, RunSpec, When};
 use crate::world::client::Client;
 use crate::world::faults::FaultState;
 use crate::world::healing::Progress;
@@ -125,8 +125,7 @@ pub(crate) struct Relaxations {
 /// The complete state of a simulation run.
 pub(crate) struct World<'a> {
     pub(crate) spec: &'a RunSpec,
-    pub(crate) settings: RunSettings,
-    /// See [`RunSettings::has_checksums`].
+    /// See [`RunSpec::has_checksums`].
     has_checksums: bool,
     pub(crate) ensemble: Arc<Configuration>,
     pub(crate) now: Micros,
@@ -192,29 +191,28 @@ impl<'a> World<'a> {
         let Options { trace, messages, tail, picture, between, .. } = options;
         let reporter = Reporter::new(trace, messages, tail, picture, spec.servers());
         let wire = reporter.as_ref().filter(|r| r.wants_messages()).map(|_| Box::new(Wire::new(spec.servers())));
-        let settings = RunSettings::of(spec);
         let mut world = Self {
             spec,
             ensemble: setup::ensemble(spec),
             now: 0,
             queue: Queue::new(spec.servers()),
-            nodes: (0..spec.servers()).map(|n| Node::new(spec, &settings, n)).collect(),
+            nodes: (0..spec.servers()).map(|n| Node::new(spec, n)).collect(),
             net: Network::new(&spec.network, spec.seed, &names, wire).sized(&spec.limits),
-            clients: (0..spec.topology.clients as usize).map(|n| Client::new(spec, &settings, n)).collect(),
+            clients: (0..spec.topology.clients as usize).map(|n| Client::new(spec, n)).collect(),
             journal: Journal::new(check, reporter, spec),
             faults: FaultState::new(spec),
             progress: Progress::default(),
             attachable: (0..spec.servers().min(spec.topology.attachable as usize)).collect(),
             work: WorkloadState {
                 // Without clients that work, no operations can be performed.
-                left: if settings.worker(spec, 0).1 == 0 { 0 } else { u64::from(spec.workload.generate.ops) },
+                left: if spec.worker(0).1 == 0 { 0 } else { u64::from(spec.workload.generate.ops) },
                 writes_permille: crate::spec::workload::writes_permille(spec),
                 refilled: (0, 0),
                 recorded: options.record.then(Vec::new),
             },
             counters: Counters::default(),
             voters: Quorum::of(&spec.topology),
-            operators: Operators::new(spec, &settings),
+            operators: Operators::new(spec),
             mixed: mixed::Mixed::new(spec),
             judges: RefCell::new(judges),
             triggers: Triggers::default(),
@@ -231,7 +229,8 @@ impl<'a> World<'a> {
             between,
             over: None,
             relaxations: Relaxations::default(),
-            resumption: (settings.resumes_checks == Some(true)).then(|| resumption::Resumption::new(spec.servers())),
+            resumption: (spec.settings.resumes_checks == Some(true))
+                .then(|| resumption::Resumption::new(spec.servers())),
             lost: Vec::new(),
             resolvers: Vec::new(),
             external_conns: BTreeMap::new(),
@@ -241,11 +240,10 @@ impl<'a> World<'a> {
             credentials: ((spec.topology.sasl || spec.topology.quorum_logins) && setup::impostor(spec).is_none())
                 .then(|| setup::credential_store(spec, 0)),
             znodes: None,
-            has_checksums: settings.has_checksums(spec),
-            settings,
+            has_checksums: spec.has_checksums(),
         };
         world.journal.coverage = options.reach.then(|| Recorder::new(spec.servers()));
-        world.journal.ledger = world.settings.is_production().then(|| Ledger::new(spec));
+        world.journal.ledger = world.spec.settings.is_production().then(|| Ledger::new(spec));
         world
     }
 
@@ -655,7 +653,7 @@ impl<'a> World<'a> {
             }
             // Once such a member is back, the role `leader` must mean that of the ensemble again.
             Event::RoleChanged { role: Role::Standalone, .. }
-                if self.nodes[n].active_faults.standalone && self.settings.resumes_checks == Some(true) => {}
+                if self.nodes[n].active_faults.standalone && self.spec.settings.resumes_checks == Some(true) => {}
             Event::RoleChanged { role: Role::Standalone, .. } => self.faults.roles.established(n, Epoch::MAX),
             Event::Established { epoch, .. } => {
                 self.faults.roles.established(n, *epoch);

@@ -22,10 +22,9 @@ const MAX_SESSION_TIMEOUT_MS: i64 = 40_000;
 const MAX_SESSION_TICKS: i64 = 20;
 
 /// The keys of a scenario file that real servers can honour, or that do not affect a run.
-const SUPPORTED: [&str; 30] = [
+const SUPPORTED: [&str; 29] = [
     "$schema",
     "schema",
-    "generator",
     "name",
     "note",
     "seed",
@@ -226,7 +225,9 @@ fn playable_step(step: &Step, fault: &FaultSpec) -> Result<PlayableStep, Refusal
     let action = match &step.action {
         Do::Crash { torn: true, nodes } => Action::TornCrash(targets("node", nodes)?),
         Do::Start { .. } if step.lasts.is_some() => return Err(("hold", only_simulated("\"hold\""))),
-        Do::Restart { .. } if kind == FaultKind::Stop => return Err(("if_running", only_simulated("\"if_running\""))),
+        Do::Restart { .. } if kind == FaultKind::RestartIfRunning => {
+            return Err(("if_running", only_simulated("\"if_running\"")));
+        }
         Do::Crash { nodes, .. } | Do::Kill { nodes } => servers(Change::Kill, nodes)?,
         Do::Stop { nodes } => servers(Change::Stop, nodes)?,
         Do::Start { nodes } => servers(Change::Start, nodes)?,

@@ -14,10 +14,9 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-/// Returns a file of schema 2 with these keys, which start on line 2. It is of generator 3, unless they name one.
+/// Returns a file of schema 2 with these keys, which start on line 2.
 fn file(keys: &str) -> String {
-    let generator = if keys.contains("\"generator\"") { "" } else { " \"generator\": 3," };
-    format!("{{\"schema\": \"quorate-scenario/2\",{generator}\n{keys}}}")
+    format!("{{\"schema\": \"quorate-scenario/2\",\n{keys}}}")
 }
 
 /// Replays a file with this text, and returns the exit code and the output.
@@ -85,37 +84,32 @@ fn without_faults_the_leader_never_changes() {
 
 #[test]
 fn a_file_with_only_a_seed_is_the_run_of_that_seed() {
-    let digest = |generator| {
-        json(&output_text(&run_sim(&["run", "--seed", "7", "--generator", generator, "--json"])))["digest"].clone()
-    };
-    assert_ne!(digest("1"), digest("2"));
-    for (text, generator) in [
-        (r#"{"seed": 7}"#.into(), "1"),
-        (file(r#""name": "s", "seed": "0x7", "expect": {"verdict": "pass"}"#), "3"),
-        (r#"{"generator": 2, "seed": 7}"#.into(), "2"),
+    let digest = json(&output_text(&run_sim(&["run", "7", "--json"])))["digest"].clone();
+    for text in [
+        r#"{"seed": 7}"#.into(),
+        file(r#""name": "s", "seed": "0x7", "expect": {"verdict": "pass"}"#),
+        r#"{"generator": 3, "seed": 7}"#.into(),
     ] {
-        assert_eq!(json(&replay(&text, &["--json"]).1)["digest"], digest(generator), "{text}");
-        assert_eq!(parse(&text).with_seed(9).spec, RunSpec::generated(generator.parse().unwrap(), 9));
+        assert_eq!(json(&replay(&text, &["--json"]).1)["digest"], digest, "{text}");
+        assert_eq!(parse(&text).with_seed(9).spec, RunSpec::from_seed(9));
     }
 }
 
 #[test]
 fn every_file_has_seamless_failover_by_default() {
     let hold_ms = |text: &str| parse(text).spec.limits.failover_hold_ms;
-    assert_eq!(
-        [r#""faults": []"#, r#""generator": 1"#, r#""generator": 2"#].map(|keys| hold_ms(&file(keys))),
-        [2000; 3]
-    );
+    assert_eq!(hold_ms(&file(r#""faults": []"#)), 2000);
     assert_eq!(hold_ms(&output_text(&run_sim(&["new"]))), 2000);
 }
 
 #[test]
-fn a_file_without_a_generator_is_told_which_checks_it_lacks() {
-    let advice = r#""generator": 3 gives it all checks"#;
-    let (code, text) = replay(r#"{"schema": "quorate-scenario/2", "duration": "1s"}"#, &[]);
-    assert!(code == 0 && text.contains("generator 1") && text.contains(advice), "{text}");
-    let (code, text) = replay(&output_text(&run_sim(&["new"])), &[]);
-    assert!(code == 0 && text.contains(", generator 3") && !text.contains(advice), "{text}");
+fn a_key_without_an_effect_gets_a_note_and_does_not_change_the_run() {
+    let stored = file(r#""generator": 1, "network": {"typed": true}, "duration": "1s""#);
+    assert_eq!(parse(&stored), parse(&file(r#""duration": "1s""#)));
+    let (code, text) = replay(&stored, &[]);
+    assert_eq!(code, 0, "{text}");
+    assert!(text.contains("s.json:2:14: generator: generator 1 no longer exists"), "{text}");
+    assert!(text.contains("s.json:2:38: network.typed: this key has no effect"), "{text}");
 }
 
 #[test]
@@ -126,7 +120,7 @@ fn settings_and_knobs_take_effect_and_survive_freezing() {
     let frozen = quorate_sim_cli::freeze::Frozen::new(&parse(&text)).unwrap().scenario;
     let spec = parse(&frozen.to_text()).spec;
     let values = ["min_notification", "tree_digest", "needless-snap", "skip_acl"].map(|name| spec.setting(name));
-    assert_eq!((spec.generator(), spec.limits.failover_hold_ms, values), (2, 0, [Some(50), Some(0), Some(1), None]));
+    assert_eq!((spec.limits.failover_hold_ms, values), (0, [Some(50), Some(0), Some(1), None]));
 }
 
 #[test]
@@ -387,8 +381,7 @@ fn what_cannot_be_honoured_is_refused() {
         (r#""faults": [{"id": 1, "at": {"after": 1, "delay": "1s"}, "do": "heal"}]"#.into(), "wait for each other"),
         (r#""faults": [{"at": {"after": 5, "delay": "1s"}, "do": "heal"}]"#.into(), "no fault has the id 5"),
         (r#""faults": {"swarm": false}"#.into(), "quorate sim convert"),
-        (r#""generator": 4, "later_key": 1"#.into(), "unknown generator 4"),
-        (r#""generator": 1, "knobs": ["needless-snap"]"#.into(), r#"needs "generator": 3"#),
+        (r#""generator": 4"#.into(), r#"unknown key "generator""#),
         (r#""knobs": ["needles-snap"]"#.into(), r#"did you mean "needless-snap"?"#),
         (r#""settings": {"path_dept": 3}"#.into(), r#"did you mean "path_depth"?"#),
         (r#""settings": {"max_buffer": 5}"#.into(), "from 1024 to"),
@@ -431,7 +424,6 @@ fn new_writes_an_example_that_passes_and_overwrites_nothing() {
     assert_eq!(std::fs::read_to_string(&path).unwrap(), "mine");
 }
 
-/// `scenarios::files_of_earlier_releases` compares the runs of many more files before and after their conversion.
 #[test]
 fn convert_keeps_the_run_and_leaves_schema_2_alone() {
     let dir = TempDir::new("scenario-convert");
@@ -511,7 +503,6 @@ fn the_minimiser_writes_schema_2() {
     assert!(code == 1 && !result.contains("not as expected"), "{result}");
 }
 
-/// These files were written when schema 2 or one of its keys was introduced (`tests/vectors/releases/README.md`).
 /// The items are invalid too, so the message shows that the file was refused before they were read.
 #[test]
 fn a_list_beyond_the_limit_is_refused_before_it_is_parsed() {

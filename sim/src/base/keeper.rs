@@ -8,17 +8,13 @@ use quorate_core::wire::client::{Create, MultiHeader, Request, Response};
 use quorate_core::wire::records::{Stat, op};
 
 /// The znode that a connection reads first in order to speak the dialect.
-#[doc(hidden)]
-pub const FEATURE_FLAGS: &str = "/keeper/feature_flags";
+pub(crate) const FEATURE_FLAGS: &str = "/keeper/feature_flags";
 /// The znode from which older clients learn what the server supports.
-#[doc(hidden)]
-pub const API_VERSION: &str = "/keeper/api_version";
+pub(crate) const API_VERSION: &str = "/keeper/api_version";
 /// The znode that holds the size limit of a request.
-#[doc(hidden)]
-pub const MAX_REQUEST_SIZE: &str = "/keeper/max_request_size";
+pub(crate) const MAX_REQUEST_SIZE: &str = "/keeper/max_request_size";
 /// The protocol version with which a handshake asks for 64-bit xids.
-#[doc(hidden)]
-pub const XID_64_VERSION: i32 = 11;
+pub(crate) const XID_64_VERSION: i32 = 11;
 
 const FILTERED_LIST: i32 = 500;
 const CHECK_NOT_EXISTS: i32 = 501;
@@ -31,15 +27,13 @@ const LIST_RECURSIVE: i32 = 507;
 
 /// Returns whether this opcode exists only in the dialect.
 #[must_use]
-#[doc(hidden)]
-pub const fn is_extension(op: i32) -> bool {
+pub(crate) const fn is_extension(op: i32) -> bool {
     matches!(op, FILTERED_LIST..=LIST_RECURSIVE)
 }
 
 /// Returns whether the data of [`FEATURE_FLAGS`] announces the opcodes 501 to 505. They come and go together.
 #[must_use]
-#[doc(hidden)]
-pub fn announces_writes(flags: &[u8]) -> bool {
+pub(crate) fn announces_writes(flags: &[u8]) -> bool {
     flags.first().is_some_and(|byte| byte & (0x80 >> 2) != 0)
 }
 
@@ -159,7 +153,7 @@ impl<'a> Part<'a> {
 
     /// Returns the path of an operation that exists only in the dialect.
     #[must_use]
-    pub fn extension_path(&self) -> Option<&str> {
+    pub(crate) fn extension_path(&self) -> Option<&str> {
         match self {
             Self::ZooKeeper(_) => None,
             Self::CreateIfNotExists(create) => create.path.as_deref(),
@@ -175,7 +169,7 @@ impl<'a> Part<'a> {
 
     /// Returns the request of ZooKeeper that sets the same watch as this operation, if there is one.
     #[must_use]
-    pub fn watch_equivalent(&self) -> Option<Request<'a>> {
+    pub(crate) fn watch_equivalent(&self) -> Option<Request<'a>> {
         match self {
             Self::ZooKeeper(request) => Some(request.clone()),
             Self::FilteredList { path, watch, .. } | Self::ListWithData { path, watch, .. } => {
@@ -187,7 +181,7 @@ impl<'a> Part<'a> {
 
     /// Returns whether this is one of the opcodes that a server accepts only if it [`announces_writes`].
     #[must_use]
-    pub const fn needs_writes(op: i32) -> bool {
+    pub(crate) const fn needs_writes(op: i32) -> bool {
         matches!(op, CHECK_NOT_EXISTS..=TRY_REMOVE)
     }
 
@@ -313,7 +307,7 @@ impl<'a> Call<'a> {
 
     /// Returns whether the request has an operation that a server accepts only if it [`announces_writes`].
     #[must_use]
-    pub fn needs_writes(&self) -> bool {
+    pub(crate) fn needs_writes(&self) -> bool {
         let is_needed = |part: &Part<'_>| match self {
             Self::Alone(_) => Part::needs_writes(part.op()),
             Self::Multi(_) => is_extension(part.op()),
@@ -324,7 +318,7 @@ impl<'a> Call<'a> {
 
     /// Returns whether this request makes a connection speak the dialect if it comes first.
     #[must_use]
-    pub fn is_discovery(&self) -> bool {
+    pub(crate) fn is_discovery(&self) -> bool {
         let Self::Alone(Part::ZooKeeper(Request::GetData { path, watch: false })) = self else { return false };
         path.as_deref() == Some(FEATURE_FLAGS)
     }
@@ -345,7 +339,7 @@ impl<'a> Call<'a> {
     ///
     /// # Errors
     /// Fails unless the bytes are exactly what the dialect prescribes for this request.
-    pub fn decode_reply<'r>(&self, err: ErrorCode, bytes: &'r [u8]) -> Result<Vec<PartResult<'r>>, DecodeError> {
+    pub(crate) fn decode_reply<'r>(&self, err: ErrorCode, bytes: &'r [u8]) -> Result<Vec<PartResult<'r>>, DecodeError> {
         let r = &mut Reader::new(bytes);
         let results = match self {
             Self::Alone(part) if err == ErrorCode::Ok => vec![Ok(body(part.op(), r)?)],
@@ -365,8 +359,7 @@ impl<'a> Call<'a> {
 
 /// Returns the error of a reply: that of its first failed operation, or else that of its header.
 #[must_use]
-#[doc(hidden)]
-pub fn first_error(header: ErrorCode, results: &[PartResult<'_>]) -> ErrorCode {
+pub(crate) fn first_error(header: ErrorCode, results: &[PartResult<'_>]) -> ErrorCode {
     let mut errors = results.iter().filter_map(|result| result.as_ref().err().copied());
     errors.find(|err| *err != ErrorCode::Ok).unwrap_or(header)
 }

@@ -68,14 +68,14 @@ pub(crate) fn names(list: &[usize]) -> String {
     list.iter().map(|n| host_name(*n)).collect::<Vec<_>>().join(",")
 }
 
-/// Returns the name of a fault, as scenario files and all texts have it. `kind` is its spelling in schema 1 and in JSON
-/// results, which scripts rely on.
+/// Returns the name of a fault, as scenario files and all texts have it. `kind` is its name in JSON results,
+/// which tell the variants of a fault apart.
 #[must_use]
 pub fn fault_name(kind: &str) -> &str {
     match kind {
         "power-cut" | "torn-write" => "crash",
         "shutdown" => "stop",
-        "stop" => "restart",
+        "restart-if-running" => "restart",
         name => name,
     }
 }

@@ -73,7 +73,7 @@ impl Stream {
         (!list.is_empty()).then(|| list[self.index(list.len())])
     }
     /// Shuffles `list` in place.
-    pub fn shuffle<T>(&mut self, list: &mut [T]) {
+    pub(crate) fn shuffle<T>(&mut self, list: &mut [T]) {
         for i in (1..list.len()).rev() {
             list.swap(i, self.index(i + 1));
         }
@@ -87,7 +87,7 @@ impl Stream {
     }
     /// Returns an exponentially distributed number, capped at twenty times `mean`. It uses only integer arithmetic, so
     /// the result is the same on every platform.
-    pub fn exponential(&mut self, mean: u64) -> u64 {
+    pub(crate) fn exponential(&mut self, mean: u64) -> u64 {
         // -ln(u) = ln 2 · -log2(u). The mantissa's log2 is approximated by a quadratic that is exact at both ends.
         let u = self.0.next_u64() | 1;
         let zeros = u64::from(u.leading_zeros());

@@ -26,7 +26,7 @@ use super::{BrokenInvariant, Checked, broken};
 use crate::base::clock::WALL_START_MS;
 use crate::base::rng::{Purpose, Stream};
 use crate::disk::SimDisk;
-use crate::spec::{RunSettings, RunSpec};
+use crate::spec::RunSpec;
 
 /// The most snapshots that the servers give out. Each costs time in proportion to the tree.
 const SNAPSHOTS_MAX: u32 = 7;
@@ -37,9 +37,9 @@ const STEP_MAX_MS: u64 = 1000;
 const HOUR_MS: u64 = 3_600_000;
 /// The length of a run for which the periods are chosen, in ms. They are up to four times shorter in a shorter run.
 const USUAL_RUN_MS: Millis = 16_000;
-/// The share of audited runs that have a backup, per thousand, and the most turns that it takes in one.
-const AUDITED_PERMILLE: u64 = 600;
-const AUDITED_TURNS_MAX: u32 = 400;
+/// The share of runs that have a backup, per thousand, and the most turns that it takes in one.
+const BACKUP_PERMILLE: u64 = 600;
+const TURNS_MAX: u32 = 400;
 
 /// The one time that a clock is wrong.
 #[derive(Clone, Copy, Debug)]
@@ -59,8 +59,6 @@ pub(super) struct Backup {
     store: SimStore,
     /// The settings that all processes share.
     settings: Settings,
-    /// Whether the run has the further faults and rules of generator 2.
-    is_audited: bool,
     /// The factor by which all periods are shortened.
     pace: Millis,
     turns_left: u32,
@@ -108,18 +106,16 @@ fn settings(random: &mut Stream, pace: Millis) -> Settings {
 }
 
 impl Backup {
-    pub(super) fn new(spec: &RunSpec, run: &RunSettings) -> Self {
-        let (seed, is_audited) = (spec.seed, run.generation.audits_backups);
+    pub(super) fn new(spec: &RunSpec) -> Self {
+        let seed = spec.seed;
         let run_ms = spec.timing.fault_ticks.saturating_mul(spec.timing.tick_ms).max(1);
-        let pace = if is_audited { (USUAL_RUN_MS / run_ms).clamp(1, 4) } else { 1 };
+        let pace = (USUAL_RUN_MS / run_ms).clamp(1, 4);
         let mut random = Stream::new(seed, Purpose::Backup, 0);
         let mut settings = settings(&mut random, pace);
         settings.servers = (1..=spec.servers()).map(|n| format!("s{n}")).collect();
-        let turns_left =
-            if is_audited { u32::from(random.permille(AUDITED_PERMILLE)) * AUDITED_TURNS_MAX } else { u32::MAX };
+        let turns_left = u32::from(random.permille(BACKUP_PERMILLE)) * TURNS_MAX;
         Self {
-            store: SimStore::new(Stream::new(seed, Purpose::Backup, 1), is_audited.then(|| Audit::new(&settings))),
-            is_audited,
+            store: SimStore::new(Stream::new(seed, Purpose::Backup, 1), Audit::new(&settings)),
             pace,
             turns_left,
             has_lacked_proof: false,
@@ -152,22 +148,19 @@ impl Backup {
 
     /// Gives the backup's processes a turn, in which they can read from server `n`.
     pub(super) fn visit(&mut self, proposals: &ProposalTree, n: usize, peer: &Peer, disk: &SimDisk) {
-        if self.turns_left > 0
-            && self.violation.is_none()
-            && self.random.permille(if self.is_audited { 500 } else { 250 })
-        {
+        if self.turns_left > 0 && self.violation.is_none() && self.random.permille(500) {
             self.turns_left -= 1;
             (self.ttl_forms, self.settings.mutants) = (peer.tree().ttl_forms(), peer.config().mutants);
             self.inject_fault();
             let (now, wall_ms) = self.clocks();
-            let drops_frame = self.is_audited && self.random.permille(15);
+            let drops_frame = self.random.permille(15);
             self.violation = self.take_turn(now, &Server { proposals, n, peer, disk, wall_ms, drops_frame }).err();
         }
     }
 
     fn inject_fault(&mut self) {
         let (time, victim) = (self.time_ms, self.random.index(self.processes.len().max(1)));
-        match self.random.below(if self.is_audited { 250 } else { 400 }) {
+        match self.random.below(250) {
             0 if victim < self.processes.len() => _ = self.processes.swap_remove(victim),
             1 | 2 if victim < self.processes.len() => {
                 self.processes[victim].paused_until = time + self.random.log_between(100, 3000) as Millis / self.pace;

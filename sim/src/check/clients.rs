@@ -30,7 +30,7 @@ use crate::check::fact::EarlierFact;
 use crate::check::fact::Kind;
 use crate::check::observe::Obs;
 use crate::model::{Model, Outcome, Rules, Settings};
-use crate::spec::{FaultKind, RunSettings, RunSpec};
+use crate::spec::{FaultKind, RunSpec};
 pub(super) use expected::proved;
 use failover::{Moves, Place};
 use leaders::Leaders;
@@ -276,8 +276,8 @@ fn is_write(code: i32) -> bool {
 
 impl Clients {
     /// Adopts the settings of a run that change what its clients are told.
-    pub(super) fn configure(&mut self, spec: &RunSpec, settings: &RunSettings) {
-        self.settings = crate::spec::workload::settings(settings);
+    pub(super) fn configure(&mut self, spec: &RunSpec) {
+        self.settings = crate::spec::workload::settings(&spec.settings);
         self.wide_clients = spec.topology.xid64_clients as usize;
     }
 

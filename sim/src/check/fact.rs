@@ -136,7 +136,7 @@ impl Kind {
 
     /// Returns whether this kind of event describes a network message.
     #[must_use]
-    pub const fn is_message(self) -> bool {
+    pub(crate) const fn is_message(self) -> bool {
         matches!(self, Self::Sent | Self::Received | Self::Lost | Self::Ponged)
     }
 

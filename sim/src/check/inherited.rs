@@ -16,7 +16,7 @@ use super::{Checked, broken};
 use crate::spec::quorum::Quorum;
 
 /// A proposed configuration that a server found on disk at startup.
-#[derive(Clone, Hash, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct InheritedConfig {
     version: Zxid,
     members: Quorum,

@@ -211,7 +211,7 @@ impl Checks {
     /// Checks L5: returns a violation for a session that is still alive although it should have expired. The caller
     /// decides which sessions are `in_use`.
     #[must_use]
-    pub fn undying(&self, in_use: impl Fn(SessionId) -> bool) -> Option<BrokenInvariant> {
+    pub(crate) fn undying(&self, in_use: impl Fn(SessionId) -> bool) -> Option<BrokenInvariant> {
         let session = self.model.sessions().find(|s| !in_use(*s))?;
         Some(BrokenInvariant {
             invariant: "L5",

@@ -73,7 +73,6 @@ mod watch;
 pub use case::cases;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::Hash as _;
 use std::rc::Rc;
 
 use quorate_core::error::CloseReason;
@@ -88,7 +87,7 @@ use crate::check::observe::{DiskFault, Down, Obs, Observation, Violation};
 use crate::check::trigger::{Exception, Triggers};
 use crate::model::Model;
 use crate::spec::quorum::Quorum;
-use crate::spec::{FaultKind, RunSettings, RunSpec};
+use crate::spec::{FaultKind, RunSpec};
 use clients::{Clients, Opened, Proposer, Reply};
 use proposals::ProposalTree;
 pub use reply_counts::ReplyCounts;
@@ -196,7 +195,7 @@ impl Checks {
     #[must_use]
     pub fn new(spec: &RunSpec) -> Self {
         let servers = (0..spec.servers()).map(|n| (Sid(n as i64 + 1), spec.is_voter(n)));
-        let settings = &RunSettings::of(spec);
+        let settings = &spec.settings;
         let model = Model::new(false)
             .with_rules(crate::spec::setup::rules(spec))
             .with_settings(crate::spec::workload::settings(settings));
@@ -205,7 +204,7 @@ impl Checks {
             model: Rc::new(model),
             clients: Clients::default(),
             watches: Watches::default(),
-            backup: backup::Backup::new(spec, settings),
+            backup: backup::Backup::new(spec),
             commits: 0,
             leaders_established: 0,
             reconfigs: 0,
@@ -225,7 +224,7 @@ impl Checks {
             has_skipped: false,
             budgets: (0..spec.servers()).map(|n| spec.limits.memory_budget_of(n)).collect(),
         };
-        checks.clients.configure(spec, settings);
+        checks.clients.configure(spec);
         checks.clients.wait_ms = if spec.limits.requests > 0 { spec.limits.request_wait_ms } else { 0 };
         checks.clients.logs_every_move =
             spec.limits.failover_hold_ms > 0 && spec.topology.zookeeper.is_empty() && !spec.topology.local_sessions;
@@ -233,19 +232,13 @@ impl Checks {
             spec.limits.failover_hold_ms > 0 && checks.clients.wait_ms == 0 && !spec.topology.local_sessions;
         checks.proposals.epoch_len = crate::spec::setup::epoch_len(spec);
         checks.proposals.reconfig = spec.topology.reconfig;
-        checks.proposals.joins = settings.joins(spec);
+        checks.proposals.joins = spec.joins();
         checks.start_from(spec);
         checks
     }
 
     fn skips(&self, invariant: &str) -> bool {
         self.skip.iter().any(|id| id == invariant)
-    }
-
-    /// Hashes what the checks know about servers and proposals. The client state and the model's tree are left out,
-    /// because they follow from the committed transactions and the replies to clients.
-    pub(crate) fn hash_state(&self, hasher: &mut impl std::hash::Hasher) {
-        self.proposals.hash(hasher);
     }
 
     /// Returns the activity counts so far.

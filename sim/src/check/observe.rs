@@ -566,7 +566,7 @@ impl Verdict {
             Self::Pass => "pass",
             Self::Violation => "violation",
             Self::LivenessFailure => "liveness-failure",
-            Self::Excused => "excused",
+            Self::Excused => "inconclusive",
         }
     }
 }
@@ -586,6 +586,7 @@ pub type Struck = FaultLog;
 
 /// The result and statistics of a run.
 #[derive(Clone, PartialEq, Debug)]
+#[non_exhaustive]
 pub struct Outcome {
     /// The seed of the run.
     pub seed: u64,

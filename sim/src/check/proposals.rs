@@ -24,7 +24,7 @@ pub(super) type ProposalId = u32;
 pub(super) const ROOT: ProposalId = 0;
 
 /// One proposal.
-#[derive(Clone, Hash, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Entry {
     pub(super) zxid: Zxid,
     pub(super) hash: u64,
@@ -44,7 +44,7 @@ pub(super) struct Entry {
 }
 
 /// The state of one server, as derived from its events.
-#[derive(Clone, Hash, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Server {
     pub(super) sid: Sid,
     pub(super) voter: bool,
@@ -139,7 +139,7 @@ impl Server {
 }
 
 /// The tree of all proposals made in a run, with each server's position in it.
-#[derive(Clone, Hash, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct ProposalTree {
     pub(super) entries: Vec<Entry>,
     /// The newest entry with each zxid, ascending.

@@ -2,7 +2,6 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::hash::{Hash, Hasher};
 use std::panic::RefUnwindSafe;
 
 use super::case::Case;
@@ -63,10 +62,6 @@ pub(crate) struct Exceptions([Cell<u64>; Exception::ALL.len()]);
 
 /// `Checks` has this trait, and a panic cannot leave a counter half changed.
 impl RefUnwindSafe for Exceptions {}
-
-impl Hash for Exceptions {
-    fn hash<H: Hasher>(&self, _: &mut H) {}
-}
 
 impl Exceptions {
     /// Returns whether `exception` `applies`, and counts it if so. Ask only when the check would fail without it.

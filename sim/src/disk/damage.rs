@@ -8,7 +8,7 @@ use quorate_core::event::{Dir, FileName};
 use quorate_core::ids::Zxid;
 
 /// The way in which a byte range is damaged.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum DamageKind {
     /// Reading the range fails with an I/O error.
     Unreadable,
@@ -19,7 +19,7 @@ enum DamageKind {
 }
 
 /// A damaged byte range of a file.
-#[derive(Clone, Hash, Copy, Debug)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct BadRange {
     inode: Inode,
     from: usize,
@@ -235,13 +235,6 @@ impl SimDisk {
         self.names(Dir::Data).filter_map(formats::snapshot_zxid).max()
     }
 
-    /// Returns whether the server's own files would show that its history reached this zxid.
-    pub(crate) fn attests(&self, zxid: Zxid) -> bool {
-        let has = |dir, name| self.durable_bytes(&FileName::new(dir, name)).is_some();
-        let has_epochs = has(Dir::Side, "state") && has(Dir::Data, "acceptedEpoch");
-        has_epochs && zxid > Zxid::ZERO && self.recorded_ends().any(|at| at >= zxid) && !self.hides_gap()
-    }
-
     /// Returns whether the server's own files show that its history has been longer than its logs and snapshots are.
     pub(crate) fn shows_lost_end(&self) -> bool {
         let logs = self.names(Dir::Log).filter_map(|name| self.bytes(&FileName::new(Dir::Log, name)));
@@ -274,11 +267,11 @@ impl SimDisk {
     }
 
     /// Creates files that an interrupted process may leave behind: incomplete temporary files and an empty newest log
-    /// file. With `spares_install`, no incoming snapshot appears while `quorate/state` records an installation: a
+    /// file. No incoming snapshot appears while `quorate/state` records an installation: a
     /// server records that only for a complete file, and starts no other before it has finished.
-    pub(crate) fn create_leftovers(&mut self, after: i64, spares_install: bool, stream: &mut Stream) -> String {
+    pub(crate) fn create_leftovers(&mut self, after: i64, stream: &mut Stream) -> String {
         let state = self.bytes(&FileName::new(Dir::Side, "state")).and_then(formats::State::read);
-        let is_installing = spares_install && state.is_some_and(|state| state.install.is_some());
+        let is_installing = state.is_some_and(|state| state.install.is_some());
         let mut done = Vec::new();
         for (name, bytes) in [
             ("acceptedEpoch.tmp", &b""[..]),

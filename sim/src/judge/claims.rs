@@ -9,7 +9,7 @@ use crate::base::names::server;
 use crate::base::time::Micros;
 use crate::check::trigger::Exception;
 use crate::disk::formats;
-use crate::spec::{FaultKind, RunSettings, RunSpec};
+use crate::spec::{FaultKind, RunSpec};
 use crate::world::World;
 use crate::world::hook::Moment;
 
@@ -46,9 +46,8 @@ impl Judge for Claims {
 }
 
 impl Claims {
-    /// Older runs have these checks only if they ask for them.
-    pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Option<Self> {
-        settings.verifies_claims(spec).then(|| Self { next_review: 0, may_be_incomplete: vec![false; spec.servers()] })
+    pub(super) fn new(spec: &RunSpec) -> Self {
+        Self { next_review: 0, may_be_incomplete: vec![false; spec.servers()] }
     }
 
     /// Checks every server twice per tick.

@@ -10,7 +10,7 @@ use crate::base::time::Micros;
 use crate::check::observe::RunKind;
 use crate::spec::kind::is_undisturbed;
 use crate::spec::latency::{high_mean, round_trip};
-use crate::spec::{FaultKind, FaultSpec, RunSettings, RunSpec, setup};
+use crate::spec::{FaultKind, FaultSpec, RunSpec, setup};
 use crate::world::World;
 use crate::world::hook::Moment;
 use crate::world::network::End;
@@ -63,10 +63,10 @@ impl Judge for Detection {
 }
 
 impl Detection {
-    pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Option<Self> {
-        let applies = spec.kind_with(settings) == RunKind::Production && is_undisturbed(spec, settings);
-        let key_ms = setup::leader_timeout_ms(spec, settings).filter(|_| applies)?;
-        let later_ms = settings.restart_leader_timeout.unwrap_or(key_ms);
+    pub(super) fn new(spec: &RunSpec) -> Option<Self> {
+        let applies = spec.kind() == RunKind::Production && is_undisturbed(spec);
+        let key_ms = setup::leader_timeout_ms(spec).filter(|_| applies)?;
+        let later_ms = spec.settings.restart_leader_timeout.unwrap_or(key_ms);
         let [lowest_key, key] = [key_ms.min(later_ms), key_ms.max(later_ms)].map(|ms| ms.unsigned_abs() * 1000);
         Some(Self {
             key,
@@ -107,7 +107,7 @@ impl Detection {
                 *fsync = recent.max(factor.saturating_mul(usual).saturating_add(1000));
                 *until = end.saturating_add(DISKS_AGE).max(*until);
             }
-            K::Kill | K::PowerCut | K::Shutdown | K::Stop | K::Restart | K::Cut => {}
+            K::Kill | K::PowerCut | K::Shutdown | K::RestartIfRunning | K::Restart | K::Cut => {}
             _ => self.delayed_until = self.delayed_until.max(end.saturating_add(DELAYS_AGE)),
         }
     }
@@ -123,7 +123,7 @@ impl Detection {
             (session_ms.unsigned_abs() * 1000 / 2).min(world.ticks(timing.sync_limit)).max(3 * key)
         };
         let [shortest_ms, longest_ms] = timing.session_ms;
-        let later_ms = world.settings.restart_session_timeout.unwrap_or(shortest_ms);
+        let later_ms = world.spec.settings.restart_session_timeout.unwrap_or(shortest_ms);
         let lowest = maximum(shortest_ms.min(later_ms), self.lowest_key);
         // Only global sessions lower the maximum.
         let mut serving = world.nodes.iter().filter_map(Node::server).filter(|peer| peer.serving());
@@ -207,7 +207,7 @@ mod tests {
             Scenario::parse("a", &text).unwrap_or_else(|problem| panic!("{problem}")).spec
         };
         let (spec, default) = (spec(timeout), spec("500ms"));
-        let panel = Panel { detection: Detection::new(&default, &RunSettings::of(&default)), ..Panel::default() };
+        let panel = Panel { detection: Detection::new(&default), ..Panel::default() };
         let (outcome, _) = World::new(&spec, &mut Checks::new(&spec), Box::new(panel), Options::default()).run();
         outcome.violation.map(|violation| violation.invariant)
     }

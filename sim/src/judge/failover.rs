@@ -70,7 +70,7 @@ pub(super) fn longest_hold(timing: &Timing) -> Millis {
 /// Returns whether this is a command to stop or to transfer leadership, which destroys no reply.
 pub(super) const fn is_planned(kind: FaultKind) -> bool {
     use FaultKind as K;
-    matches!(kind, K::HandOver | K::TransferLeader | K::Stop | K::Shutdown | K::Restart)
+    matches!(kind, K::HandOver | K::TransferLeader | K::RestartIfRunning | K::Shutdown | K::Restart)
 }
 
 /// Returns the client that has its session on this link of server `n`.
@@ -204,7 +204,7 @@ impl Failover {
             }
             _ if server.unserved_since.is_some() => true,
             // The role is the one after the step, which may have ended read-only mode after this frame.
-            _ if server.is_read_only || !setup::requires_contact(world.spec, &world.settings) => false,
+            _ if server.is_read_only || !setup::requires_contact(world.spec) => false,
             (Role::Following | Role::Observing, _) | (Role::Leading, Some(_)) => true,
             _ => false,
         };

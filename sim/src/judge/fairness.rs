@@ -20,7 +20,7 @@ use quorate_core::wire::txn::{decode_record, is_move_record};
 use super::{Findings, Judge};
 use crate::base::keeper::Call;
 use crate::base::time::Micros;
-use crate::spec::{Limits, RunSettings, RunSpec};
+use crate::spec::{Limits, RunSpec};
 use crate::world::World;
 use crate::world::client::SentRequest;
 use crate::world::hook::Moment;
@@ -127,14 +127,14 @@ impl Judge for Fairness {
 }
 
 impl Fairness {
-    pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Option<Self> {
+    pub(super) fn new(spec: &RunSpec) -> Option<Self> {
         let (l, default) = (&spec.limits, Limits::default());
         (l.turn_work > 0 || !l.rate_limits.is_empty()).then(|| Self {
             limits: l.rate_limits.iter().filter_map(|text| RateLimit::delaying(text)).collect(),
             is_only_cause: l.requests == 0
                 && l.total_output == 0
-                && !settings.knobs.has(Knob::TinyClientBuffers)
-                && !settings.knobs.has(Knob::TinyMemory)
+                && !spec.settings.knobs.has(Knob::TinyClientBuffers)
+                && !spec.settings.knobs.has(Knob::TinyMemory)
                 && l.outstanding >= default.outstanding
                 && l.client_output >= default.client_output,
             turns: (0..spec.servers()).map(|_| Turn::default()).collect(),
@@ -223,7 +223,7 @@ impl Fairness {
             }
         );
         // A limit on the memory for watches closes connections too, which P6 checks.
-        if matches!(why, CloseReason::Limit { .. }) && !is_fixed && world.settings.watch_bytes.is_none() {
+        if matches!(why, CloseReason::Limit { .. }) && !is_fixed && world.spec.settings.watch_bytes.is_none() {
             let happened = format!("the server closes the connection of client {}: {why}", c + 1);
             findings.unjustified(n, "L10", &happened, "a client that sends too much is only delayed");
         }

@@ -141,10 +141,7 @@ impl Integrity {
             let health = check_restart(world, n, peer, (claim, server.promised), findings);
             // Without a claim, doubt may come from a lost file that the server has not noticed yet.
             let is_whole = health.is_some_and(|health| claim.is_some() || health != Health::Doubtful);
-            let counts = claim == Some(PASS) || world.settings.generation.trusts_recovery;
-            findings
-                .list
-                .extend((is_whole && counts && is_repairable(world, n)).then_some(Finding::Verified { node: n }));
+            findings.list.extend((is_whole && is_repairable(world, n)).then_some(Finding::Verified { node: n }));
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::check::observe::{Verdict, Violation};
 use crate::check::trigger::{Exception, Exceptions};
 use crate::spec::latency::is_within;
 use crate::world::World;
-use crate::world::healing::{SLOWEST_ROUND_TRIP_TICKS, Stage};
+use crate::world::healing::SLOWEST_ROUND_TRIP_TICKS;
 use crate::world::hook::{Moment, Ruling};
 use crate::world::node::Node;
 use crate::world::operators::join::sid;
@@ -103,9 +103,9 @@ impl Liveness {
 
     /// Ends the run once the clients and their sessions are gone, and the servers have tidied up.
     fn wind_down(&mut self, world: &World<'_>, left_at: Micros, is_recovered: bool, exceptions: &Exceptions) -> Ruling {
-        let longest_ms = world.spec.timing.session_ms[1].max(world.settings.restart_session_timeout.unwrap_or(0));
+        let longest_ms = world.spec.timing.session_ms[1].max(world.spec.settings.restart_session_timeout.unwrap_or(0));
         let timeouts = 2 * longest_ms.unsigned_abs() * 1000;
-        let (mut since, mut bound) = (left_at, deadline(world, "L5") + timeouts);
+        let (mut since, mut bound) = (left_at, world.recovery_time() + timeouts);
         let mut unmet = cannot_leave(world);
         if unmet.is_none() && is_recovered {
             if !self.tidied {
@@ -131,7 +131,7 @@ impl Liveness {
     /// Returns an L3 violation if a request on an open connection has had no response for longer than a full recovery
     /// takes.
     fn unanswered(&self, world: &World<'_>, exceptions: &Exceptions) -> Option<Violation> {
-        let is_late = |at: &Micros| is_overdue(world, self.started_at.max(*at), deadline(world, "L3"), exceptions);
+        let is_late = |at: &Micros| is_overdue(world, self.started_at.max(*at), world.recovery_time(), exceptions);
         let waits = world.clients.iter().enumerate().filter_map(|(c, client)| Some((c, client.waits_since()?)));
         let (c, at) = waits.chain(world.application_waits()).find(|(_, at)| is_late(at))?;
         let text = format!(
@@ -144,7 +144,7 @@ impl Liveness {
 
     /// Returns whether the deadline for this invariant has passed.
     fn is_late(&self, world: &World<'_>, invariant: &str, exceptions: &Exceptions) -> bool {
-        let has_passed = || is_overdue(world, self.started_at, deadline(world, invariant), exceptions);
+        let has_passed = || is_overdue(world, self.started_at, world.recovery_time(), exceptions);
         let silence = world.ticks(2 * world.spec.timing.sync_limit);
         match invariant {
             "L1" | "L2" | "L3" | "J4" => has_passed(),
@@ -160,13 +160,12 @@ impl Liveness {
         let is_syncing = |node: &Node| {
             let lately = world.now.saturating_sub(world.ticks(spec.timing.sync_limit));
             let has_leader =
-                node.elected_at <= self.started_at.max(world.leadership.disrupted_at) + deadline(world, "L1");
+                node.elected_at <= self.started_at.max(world.leadership.disrupted_at) + world.recovery_time();
             has_leader && (world.is_history_being_read() || node.lanes.iter().any(|lane| lane.began > lately))
         };
         let mut behind = progress.healed.iter().filter(|n| !world.serves(**n)).map(|n| &world.nodes[*n]);
-        let is_slow =
-            world.settings.verifies_claims(world.spec) && (has_read || !is_within(spec, SLOWEST_ROUND_TRIP_TICKS));
-        (world.settings.generation.has_early_deadlines || !is_within(spec, 1))
+        let is_slow = has_read || !is_within(spec, SLOWEST_ROUND_TRIP_TICKS);
+        !is_within(spec, 1)
             && matches!(invariant, "L1" | "L2")
             && (is_slow || (invariant == "L2" && behind.all(is_syncing)))
     }
@@ -206,19 +205,10 @@ pub(crate) fn has_recovered(world: &World<'_>) -> bool {
     unmet.is_none_or(|unmet| !matches!(unmet.invariant, "L1" | "L2" | "L7"))
 }
 
-/// Returns the time after healing by which `invariant` must hold.
-fn deadline(world: &World<'_>, invariant: &str) -> Micros {
-    world.recovery_time(match invariant {
-        "L1" => Stage::Election,
-        "L2" => Stage::Sync,
-        _ => Stage::Service,
-    })
-}
-
 /// Returns whether a write should complete soon (L3): clients generate writes often, or a listed write is overdue.
 fn writing(world: &World<'_>) -> bool {
     let generating = world.work.left > 0 || world.spec.workload.unfinished;
-    let overdue = world.now.saturating_sub(deadline(world, "L3"));
+    let overdue = world.now.saturating_sub(world.recovery_time());
     (generating && world.work.writes_permille >= FREQUENT_WRITES_PERMILLE)
         || world.clients.iter().any(|c| c.has_overdue_write(overdue))
 }

@@ -4,7 +4,6 @@
 use super::{Findings, Judge};
 use crate::check::observe::{Verdict, Violation};
 use crate::world::World;
-use crate::world::healing::Stage;
 use crate::world::hook::{Finding, Moment, Ruling};
 use crate::world::operators::errand::{has_write, write_path};
 use crate::world::operators::procedures::{Site, voters};
@@ -64,7 +63,7 @@ pub(super) fn rule(world: &World<'_>, site: &Site) -> Ruling {
     let lacks_write = |n: &usize| {
         world.nodes[*n].server().is_some_and(|peer| site.owed.iter().any(|number| !has_write(peer, *number)))
     };
-    let is_late = world.now > world.progress.healed_at + RECOVERIES * world.recovery_time(Stage::Sync);
+    let is_late = world.now > world.progress.healed_at + RECOVERIES * world.recovery_time();
     let (verdict, late) = match (world.incomplete(), (0..site.size).find(lacks_write)) {
         (None, None) => return Ruling::End,
         _ if !is_late => return Ruling::Wait,

@@ -18,7 +18,7 @@ use quorate_core::knob::Knob;
 
 use super::Findings;
 use crate::check::trigger::{Exceptions, TriggerKind, Triggers};
-use crate::spec::{RunSettings, RunSpec};
+use crate::spec::RunSpec;
 use crate::world::World;
 use crate::world::hook::Moment;
 use packets::{Packet, Packets};
@@ -163,7 +163,7 @@ impl Areas {
 impl Protocol {
     /// Returns the monitor for a run, unless that skips all its invariants. An older run with a planted bug has none,
     /// because it names the invariant that must catch the bug, and the monitor would be earlier.
-    pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Option<Self> {
+    pub(super) fn new(spec: &RunSpec) -> Option<Self> {
         let servers = spec.servers();
         let areas = Areas {
             rulebook: Rulebook {
@@ -180,10 +180,8 @@ impl Protocol {
         };
         let is_checked = |id: &str| !spec.checks.skip.iter().any(|skipped| skipped == id);
         let has_work = is_checked(SELF_CHECK) || protocol_rules().any(|rule| is_checked(rule.invariant));
-        let is_wanted = has_work
-            && settings.outcomes_only != Some(true)
-            && (spec.mutant.is_none() || settings.generation.monitors_planted_bugs);
-        let has_rules = !settings.knobs.has(Knob::TinyMemory);
+        let is_wanted = has_work && spec.settings.outcomes_only != Some(true);
+        let has_rules = !spec.settings.knobs.has(Knob::TinyMemory);
         is_wanted.then(|| Self { areas, packets: Packets::new(servers), turns: 0, has_rules })
     }
 

@@ -195,7 +195,7 @@ fn inspect(disk: &SimDisk) -> Option<Zxid> {
 /// Checks the trees and the files of the healed servers at the end of a run.
 fn check_healed_data(world: &World<'_>, findings: &mut Findings) {
     for &n in &world.progress.healed {
-        if world.settings.generation.checks_healed_files && !world.has_damaged_disk(n) {
+        if !world.has_damaged_disk(n) {
             check_stored_data(world, n, findings);
         }
     }

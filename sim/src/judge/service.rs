@@ -21,7 +21,7 @@ use crate::check::observe::{RunKind, WARNING_OPS};
 use crate::check::trigger::Exception;
 use crate::spec::latency::round_trip;
 use crate::spec::setup;
-use crate::spec::{FaultKind, FaultSpec, RunSettings, RunSpec};
+use crate::spec::{FaultKind, FaultSpec, RunSpec};
 use crate::world::World;
 use crate::world::hook::Moment;
 use crate::world::network::ConnId;
@@ -84,25 +84,21 @@ impl Judge for Service {
 }
 
 impl Service {
-    pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Option<Self> {
-        if spec.kind_with(settings) != RunKind::Service {
+    pub(super) fn new(spec: &RunSpec) -> Option<Self> {
+        if spec.kind() != RunKind::Service {
             return None;
         }
         let (tick, round_trip) = (spec.timing.tick_ms.unsigned_abs() * 1000, round_trip(spec));
         let start = round_trip.saturating_mul(RECOVERY_ROUND_TRIPS).saturating_add(RECOVERY_TICKS * tick);
-        let (recovery, answer) = if settings.generation.has_wide_service_bounds {
-            let turns = round_trip.saturating_mul(spec.topology.clients.into());
-            (start.saturating_add(20 * tick), turns.saturating_add(tick))
-        } else {
-            // After a fault, an attempt to connect may have to time out.
-            (start.saturating_add(2 * tick), round_trip.saturating_mul(2).saturating_add(YIELD_US))
-        };
+        // After a fault, an attempt to connect may have to time out.
+        let recovery = start.saturating_add(2 * tick);
+        let answer = round_trip.saturating_mul(2).saturating_add(YIELD_US);
         Some(Self {
             next_review: 0,
             round_trip,
             recovery,
             answer,
-            is_quiet: settings.generation.forbids_warnings && !may_cause_warnings(spec),
+            is_quiet: !may_cause_warnings(spec),
             steady_from: vec![BOOT_US + start; spec.servers()],
             attentive: vec![None; spec.topology.clients as usize],
             commands: Commands::default(),
@@ -139,14 +135,13 @@ impl Service {
         // A silent server is given up after syncLimit, counted from the last of the pings in one tick.
         let timeout = world.ticks(world.spec.timing.sync_limit + 1);
         // Fast detection waits for at most three timeouts, and the pre-vote takes part of a fourth.
-        let timeout = setup::leader_timeout_ms(world.spec, &world.settings)
-            .map_or(timeout, |ms| timeout.min(4000 * ms.unsigned_abs()));
+        let timeout = setup::leader_timeout_ms(world.spec).map_or(timeout, |ms| timeout.min(4000 * ms.unsigned_abs()));
         let planned = now + self.planned_change_time(world);
         let restarted_at = planned + RESTART_US;
         // When the other servers go on without the target, and when it is back.
         let (noticed_at, back_at) = match fault.kind {
             K::HandOver | K::TransferLeader => (now, now),
-            K::Stop | K::Restart => (now, restarted_at),
+            K::RestartIfRunning | K::Restart => (now, restarted_at),
             K::Shutdown => (now, restarted_at.max(released_at)),
             K::Kill => (now, released_at),
             K::PowerCut | K::Pause => (now + timeout, released_at),

@@ -55,8 +55,7 @@ fn check_timeouts(world: &World<'_>, n: usize, event: &Event, findings: &mut Fin
             }
         }
         Event::LinkClosed { link, why, .. }
-            if world.settings.verifies_claims(world.spec)
-                && matches!(why, CloseReason::Timeout(Timeout::SilentLeader | Timeout::SilentLearner)) =>
+            if matches!(why, CloseReason::Timeout(Timeout::SilentLeader | Timeout::SilentLearner)) =>
         {
             let Some((id, side)) = world.nodes[n].find(*link) else { return };
             let Some(silence) = world.net.peek(id).map(|conn| world.now - conn.dirs[1 - side].received_at) else {

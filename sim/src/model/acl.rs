@@ -8,7 +8,7 @@ use super::Settings;
 
 /// The credentials that clients send for digest authentication, each with the resulting identity: the user name and the
 /// base64 of the SHA-1 of the whole credential.
-pub const DIGESTS: &[(&str, &str)] = &[
+pub(crate) const DIGESTS: &[(&str, &str)] = &[
     ("ann:a", "ann:i9V/d2HTT0sehGWzvQcFNipywIQ="),
     ("bob:b", "bob:LcrmCNs/wfVD+i5a5yaz89GyjIM="),
     ("super:s", SUPER),
@@ -18,10 +18,10 @@ pub const DIGESTS: &[(&str, &str)] = &[
 ];
 
 /// The value of superDigest in runs that set it.
-pub const SUPER: &str = "super:BDYfsKZtexvW+zRgsJ2N0pMNlLY=";
+pub(crate) const SUPER: &str = "super:BDYfsKZtexvW+zRgsJ2N0pMNlLY=";
 
 /// The SASL users and their passwords. The later ones have a special name, or characters that are encoded or quoted.
-pub const LOGINS: &[(&str, &str)] =
+pub(crate) const LOGINS: &[(&str, &str)] =
     &[("ann", "a"), ("bob", "b"), ("guest", ""), ("super", "s"), ("jürgen", "pä"), ("a\"b\\,c", "пароль")];
 
 /// The identities that clients put in ACLs for the schemes that need a provider, each with whether it is valid: an
@@ -39,7 +39,7 @@ pub(crate) const PROVIDER_IDS: &[(&str, &str, bool)] = &[
     ("sasl", "ann@A@B", false),
 ];
 
-/// Further identities of the same kind. They are apart, because a longer list would change the runs of generator 1.
+/// Further identities of the same kind. They are apart, because a longer list would change the draws of stored runs.
 pub(crate) const MORE_PROVIDER_IDS: &[(&str, &str, bool)] = &[
     ("x509", "CN=ann,O=Example", true),
     ("x509", "CN=admin", true),
@@ -67,62 +67,6 @@ pub(crate) const MORE_PROVIDER_IDS: &[(&str, &str, bool)] = &[
     ("sasl", "a/b/c@R", false),
     ("sasl", "a@R/x", false),
 ];
-
-/// The step of a SASL exchange that a client's frame represents, which determines the reply (docs/protocol/client.md
-/// 9.3).
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum SaslStep {
-    /// The first frame. The server replies with a challenge.
-    Hello,
-    /// The client authenticates as this user. The server replies with proof that it also knows the password.
-    Name(&'static str),
-    /// A malformed frame, a forged proof, an unknown user or an extra frame. The server rejects it.
-    Nothing,
-}
-
-/// Classifies a client's SASL token. `step` is the number of frames sent before it. A simulated client that names a
-/// known user has the right password, unless its proof is missing or consists of zeros.
-#[must_use]
-pub fn sasl_step(step: u32, token: &[u8]) -> SaslStep {
-    let names = |name: &str| {
-        let wanted = format!("username=\"{name}\"");
-        token.windows(wanted.len()).any(|part| part == wanted.as_bytes())
-    };
-    let mut proofs = token.split(|byte| *byte == b',').filter_map(|field| field.strip_prefix(b"response="));
-    let has_proof = proofs.any(|proof| proof.iter().any(|digit| *digit != b'0'));
-    match step {
-        0 => SaslStep::Hello,
-        1 if has_proof => {
-            LOGINS.iter().find(|(name, _)| names(name)).map_or(SaslStep::Nothing, |(name, _)| SaslStep::Name(name))
-        }
-        _ => SaslStep::Nothing,
-    }
-}
-
-/// Returns the identities that an auth request grants, or `None` if it fails and the connection is closed
-/// (docs/protocol/client.md 9.1). Returns an error for digest credentials that are not in `DIGESTS`.
-pub fn authenticate(
-    scheme: Option<&str>,
-    auth: Option<&[u8]>,
-    address: &str,
-    super_digest: bool,
-) -> Result<Option<Vec<Id<'static>>>, String> {
-    Ok(match (scheme, auth) {
-        (Some("ip"), _) => Some(vec![ip(address)]),
-        (Some("digest"), Some(credentials)) => {
-            let known = DIGESTS.iter().find(|(text, _)| text.as_bytes() == credentials);
-            let Some((_, id)) = known else {
-                return Err(format!("the model has no precomputed digest for the credentials {credentials:?}"));
-            };
-            let mut ids = vec![Id::new("digest", id)];
-            if super_digest && *id == SUPER {
-                ids.insert(0, Id::new("super", ""));
-            }
-            Some(ids)
-        }
-        _ => None,
-    })
-}
 
 impl Settings {
     /// Returns the id that digest credentials prove. Unless it is in [`DIGESTS`], the core computes it, whose own tests
@@ -152,13 +96,13 @@ impl Settings {
 
 /// Returns the `ip` identity that every connection gets from its address.
 #[must_use]
-pub fn ip(address: &str) -> Id<'static> {
+pub(crate) fn ip(address: &str) -> Id<'static> {
     Id { scheme: Some("ip".into()), id: Some(address.to_owned().into()) }
 }
 
 /// Returns the scheme and user that whoAmI reports for an identity.
 #[must_use]
-pub fn shown<'a>(id: &'a Id<'_>) -> (&'a str, &'a str) {
+pub(crate) fn shown<'a>(id: &'a Id<'_>) -> (&'a str, &'a str) {
     let user = match id.scheme() {
         "digest" => id.id().split(':').next().unwrap_or_default(),
         "super" => "",
@@ -170,7 +114,7 @@ pub fn shown<'a>(id: &'a Id<'_>) -> (&'a str, &'a str) {
 /// Returns whether an ACL grants any of the `wanted` permissions to any of these identities (docs/protocol/client.md
 /// 9.2).
 #[must_use]
-pub fn permits(acl: &[Acl<'_>], wanted: i32, ids: &[Id<'_>]) -> bool {
+pub(crate) fn permits(acl: &[Acl<'_>], wanted: i32, ids: &[Id<'_>]) -> bool {
     acl.is_empty()
         || ids.iter().any(|id| id.scheme() == "super")
         || acl.iter().filter(|entry| entry.perms & wanted != 0).any(|entry| {

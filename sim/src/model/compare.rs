@@ -165,7 +165,7 @@ impl Model {
     ///
     /// # Errors
     /// Returns the first quota whose usage is wrong.
-    pub fn compare_usage(&self, tree: &DataTree) -> Result<(), Difference> {
+    pub(crate) fn compare_usage(&self, tree: &DataTree) -> Result<(), Difference> {
         for quota in self.quotas.all.iter().filter(|quota| quota.is_plain_count) {
             let (path, subtree) = (&quota.stats, &quota.top);
             let (count, bytes) = self.usage(subtree);
@@ -183,7 +183,7 @@ impl Model {
     ///
     /// # Errors
     /// Returns the difference.
-    pub fn compare_stored(
+    pub(crate) fn compare_stored(
         &self,
         path: &str,
         at: Zxid,
@@ -200,13 +200,13 @@ impl Model {
 
     /// Returns whether the model still has the state at this zxid.
     #[must_use]
-    pub fn remembers(&self, at: Zxid) -> bool {
+    pub(crate) fn remembers(&self, at: Zxid) -> bool {
         (self.horizon..=self.last).contains(&at.0)
     }
 
     /// Returns the numbers of znodes and sessions at this zxid.
     #[must_use]
-    pub fn counts_at(&self, at: Zxid) -> (usize, usize) {
+    pub(crate) fn counts_at(&self, at: Zxid) -> (usize, usize) {
         let sums = self.sums_at(at.0);
         (sums.znodes as usize, sums.sessions as usize)
     }

@@ -96,7 +96,7 @@ fn bytes_of(body: &Response<'_>) -> Vec<u8> {
 ///
 /// # Errors
 /// Returns a message with the expected and the actual bytes.
-pub fn check_encoding(body: Option<&Response<'_>>, bytes: &[u8]) -> Result<(), String> {
+pub(crate) fn check_encoding(body: Option<&Response<'_>>, bytes: &[u8]) -> Result<(), String> {
     let want = body.map(bytes_of).unwrap_or_default();
     if want == bytes { Ok(()) } else { Err(format!("the body should be {want:02x?} and is {bytes:02x?}")) }
 }

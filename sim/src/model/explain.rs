@@ -21,7 +21,6 @@ use super::bounds::check_data;
 use super::path::{split, valid_path};
 use super::quota::Excess;
 use super::{Model, State, next_version};
-pub use memory::Estimate;
 
 /// The transaction that one write should produce.
 #[derive(Debug)]
@@ -242,7 +241,7 @@ impl Model {
 /// Returns whether a request upgrades a local session to a global one (docs/protocol/client.md 2.6): create or create2
 /// with an ephemeral flag, alone or in a multi.
 #[must_use]
-pub fn makes_ephemeral(request: &Request<'_>) -> bool {
+pub(crate) fn makes_ephemeral(request: &Request<'_>) -> bool {
     match request {
         Request::Create(c) => {
             matches!(WriteOp::of(c.op), Some(WriteOp::Create | WriteOp::Create2)) && matches!(c.flags, 1 | 3)
@@ -255,7 +254,7 @@ pub fn makes_ephemeral(request: &Request<'_>) -> bool {
 /// Returns the result type for one operation of a multi (docs/protocol/client.md 6). Type 1 (create) has no Stat, and
 /// type 15 (create2) has one.
 #[must_use]
-pub fn part_code(part: &Request<'_>) -> i32 {
+pub(crate) fn part_code(part: &Request<'_>) -> i32 {
     match part {
         Request::Create(c)
             if matches!(WriteOp::of(c.op), Some(WriteOp::Create | WriteOp::CreateTtl)) && matches!(c.flags, 0..=3) =>

@@ -11,13 +11,13 @@ pub(super) fn split(path: &str) -> Option<(&str, &str)> {
 
 /// Returns the parent's path, or `None` for the root.
 #[must_use]
-pub fn parent_of(path: &str) -> Option<&str> {
+pub(crate) fn parent_of(path: &str) -> Option<&str> {
     split(path).map(|(parent, _)| parent)
 }
 
 /// Whether a znode may have this path.
 #[must_use]
-pub fn valid_path(path: &str) -> bool {
+pub(crate) fn valid_path(path: &str) -> bool {
     if path == "/" {
         return true;
     }

@@ -233,7 +233,7 @@ impl Model {
     /// Returns the event that setWatches triggers immediately at zxid `at` for a client that has seen everything up to
     /// `seen`. `None` means that the watch is registered instead.
     #[must_use]
-    pub fn catch_up(&self, at: Zxid, seen: Zxid, kind: WatchList, path: &str) -> Option<EventKind> {
+    pub(crate) fn catch_up(&self, at: Zxid, seen: Zxid, kind: WatchList, path: &str) -> Option<EventKind> {
         let state = self.at(path, at.0);
         match (kind, state) {
             (WatchList::Data | WatchList::Child, None) => Some(EventKind::Deleted),
@@ -251,7 +251,7 @@ impl Model {
 
     /// Whether the znode exists at `at`.
     #[must_use]
-    pub fn exists_at(&self, at: Zxid, path: &str) -> bool {
+    pub(crate) fn exists_at(&self, at: Zxid, path: &str) -> bool {
         self.at(path, at.0).is_some()
     }
 }

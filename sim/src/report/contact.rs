@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 
+use crate::spec::RunSpec;
 use crate::spec::latency::longest_hop;
-use crate::spec::{RunSettings, RunSpec};
 
 /// Shorter gaps are not recorded, in ms. No default closes a connection for them.
 const LEAST_GAP_MS: u64 = 250;
@@ -55,7 +55,7 @@ impl Gap {
     /// Returns when the gap has lasted for half of a session's timeout, and when it has ended for the server.
     pub(crate) fn overdue(self, spec: &RunSpec, timeout_ms: u64) -> RangeInclusive<u64> {
         // Contact is confirmed only with PINGs, and waits for two of them. A leader sends four in its timeout.
-        let settings = RunSettings::of(spec);
+        let settings = &spec.settings;
         let key_ms = settings.leader_timeout.max(settings.restart_leader_timeout).unwrap_or(0);
         let pings_ms = (spec.timing.tick_ms / 4).max(key_ms.min(spec.timing.tick_ms) / 2).unsigned_abs();
         let from = self.since + (timeout_ms / 2).saturating_sub(pings_ms);

@@ -11,7 +11,7 @@ use quorate_core::wire::opcode::{Opcode, WriteOp};
 use quorate_core::wire::txn::TxnHeader;
 
 use crate::check::observe::{Check, DiskFault, Obs, Observation, RunKind, Violation};
-use crate::spec::{FaultKind, RunSettings, RunSpec};
+use crate::spec::{FaultKind, RunSpec};
 
 /// Defines the kinds of events that exercise invariants, each with its description.
 macro_rules! triggers {
@@ -71,7 +71,7 @@ triggers! {
     RateLimit "a server with a rate limit answers a client",
     Steady "a client is answered in a service run",
     Command "a transfer or shutdown is requested in a service run",
-    Reconfig "a reconfiguration is proposed in a run that verifies the servers’ claims",
+    Reconfig "a reconfiguration is proposed",
     Polled "a client is answered in a run whose servers are polled",
     Mixed "a ZooKeeper learner finishes its synchronisation",
     Founding "a server founds an ensemble",
@@ -234,7 +234,6 @@ pub struct Exercised {
     /// The number of clients, from the first on, that are greedy towards servers with a budget of work.
     greedy: usize,
     has_rate_limit: bool,
-    verifies_claims: bool,
     kind: RunKind,
     has_monitor: bool,
 }
@@ -243,7 +242,7 @@ impl Exercised {
     /// Creates a recorder for a run of `spec`.
     #[must_use]
     pub fn new(spec: &RunSpec) -> Self {
-        let settings = RunSettings::of(spec);
+        let settings = &spec.settings;
         Self {
             seen: 0,
             epoch_len: crate::spec::setup::epoch_len(spec),
@@ -258,9 +257,8 @@ impl Exercised {
             has_budget: !spec.limits.memory_budget.is_empty(),
             greedy: if spec.limits.turn_work > 0 { spec.topology.greedy_clients as usize } else { 0 },
             has_rate_limit: !spec.limits.rate_limits.is_empty(),
-            verifies_claims: settings.verifies_claims(spec),
             has_monitor: settings.outcomes_only != Some(true),
-            kind: spec.kind_with(&settings),
+            kind: spec.kind(),
         }
     }
 
@@ -301,7 +299,7 @@ impl Exercised {
             Event::Join(JoinEvent::Resizing(_)) => Trigger::Resize,
             Event::Join(JoinEvent::MayStop) => Trigger::Leave,
             Event::ConnectionsKept { .. } => Trigger::Held,
-            Event::MembersProposed(_) if self.verifies_claims => Trigger::Reconfig,
+            Event::MembersProposed(_) => Trigger::Reconfig,
             Event::Proposed { zxid, .. } if zxid.counter() == self.epoch_len => Trigger::EpochFull,
             Event::Proposed { record, .. } => match Opcode::of(TxnHeader::decode(&mut Reader::new(record)).ok()?.kind)?
             {
@@ -404,7 +402,7 @@ impl Check for Exercised {
             Obs::Fault(fault)
                 if matches!(
                     fault.kind,
-                    FaultKind::HandOver | FaultKind::TransferLeader | FaultKind::Stop | FaultKind::Shutdown
+                    FaultKind::HandOver | FaultKind::TransferLeader | FaultKind::RestartIfRunning | FaultKind::Shutdown
                 ) =>
             {
                 if self.kind == RunKind::Service {

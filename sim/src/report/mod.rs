@@ -82,7 +82,7 @@ impl<'a> Reporter<'a> {
 
     /// Returns whether network messages should be reported.
     #[must_use]
-    pub const fn wants_messages(&self) -> bool {
+    pub(crate) const fn wants_messages(&self) -> bool {
         self.picture.is_some() || self.messages
     }
 
@@ -186,7 +186,7 @@ impl<'a> Reporter<'a> {
     }
 
     /// The last lines of the trace.
-    pub fn take_tail(&mut self) -> Vec<String> {
+    pub(crate) fn take_tail(&mut self) -> Vec<String> {
         std::mem::take(&mut self.tail).into()
     }
 }

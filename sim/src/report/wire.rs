@@ -252,7 +252,7 @@ impl Wire {
 
     /// Returns whether any facts are waiting to be taken.
     #[must_use]
-    pub const fn has_news(&self) -> bool {
+    pub(crate) const fn has_news(&self) -> bool {
         !self.facts.is_empty()
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::v2::{format_duration, shown};
+use super::format::{format_duration, shown};
 use super::{Difference, Expect};
 use crate::check::answer::{Answer, Znode};
 
@@ -35,6 +35,7 @@ pub struct Figures {
 /// The expected answer to an operation. Absent fields are not checked.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
+#[non_exhaustive]
 pub struct ExpectedAnswer {
     /// The acceptable results. If empty, the result must be `ok`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -56,6 +57,7 @@ pub struct ExpectedAnswer {
 /// The expected state of a znode at the end of a run. Absent fields are not checked.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
+#[non_exhaustive]
 pub struct ExpectedZnode {
     /// Whether the znode must not exist.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -196,12 +198,5 @@ impl Expect {
     pub(super) fn unmet_answers(&self, answers: &BTreeMap<usize, Answer>) -> Vec<Difference> {
         let unmet = self.answers.iter().filter_map(|(i, expected)| Some((i, expected.mismatch(answers.get(i))?)));
         unmet.map(|(i, what)| Difference { field: answer_field(*i), what }).collect()
-    }
-
-    /// Returns whether there are expectations that schema 1 cannot express.
-    pub(super) fn needs_schema_2(&self) -> bool {
-        let figures = [self.longest_outage_ms, self.lost_writes, self.acknowledged_writes, self.sessions_expired];
-        figures.iter().chain([&self.leader_changes]).any(Option::is_some)
-            || self.znodes.len() + self.answers.len() + self.reaches().len() > 0
     }
 }

@@ -1,7 +1,7 @@
 //! Converts a generated run into a self-contained spec that lists every fault and operation.
 
 use crate::check::observe::Outcome;
-use crate::spec::{RunSettings, RunSpec, setup};
+use crate::spec::{RunSpec, setup};
 
 /// Returns a spec that lists every fault and operation of a run explicitly, with fixed values for all generated sizes.
 /// `outcome` must come from a run of `spec` with [`crate::Options::record`].
@@ -28,16 +28,14 @@ pub fn freeze(spec: &RunSpec, outcome: &Outcome) -> RunSpec {
 
 /// Replaces the fault generators in `spec` with the faults that they produced in this run.
 pub fn freeze_faults(spec: &mut RunSpec, outcome: &Outcome) {
-    let mut settings = RunSettings::of(spec);
-    let has_checksums = settings.has_checksums(spec);
+    let has_checksums = spec.has_checksums();
     spec.faults.swarm = false;
     spec.faults.hostile = false;
     spec.faults.generate.clear();
     spec.faults.explicit.clone_from(&outcome.faults);
     // The fault that turned them on may never have been injected.
-    if settings.has_checksums(spec) != has_checksums {
-        settings.checksums = Some(has_checksums);
-        settings.store_in(spec);
+    if spec.has_checksums() != has_checksums {
+        spec.settings.checksums = Some(has_checksums);
     }
     // A generated partition side may contain no servers, and then starts with a comma.
     for side in spec.faults.explicit.iter_mut().flat_map(|f| [&mut f.from, &mut f.to]).flatten() {

@@ -1,6 +1,6 @@
 //! The invariant ids that scenario files may use.
 
-/// The ids of all invariants (docs/guarantees.md). `tests/strict.rs` verifies that they match the checks.
+/// The ids of all invariants (docs/guarantees.md). A test verifies that they match the checks.
 #[doc(hidden)]
 pub const INVARIANTS: &[&str] = &[
     "C1", "C2", "C3", "C4", "C5", "C6", "C7", "C8", "C9", "C10", "C12", "C13", "C14", "C15", "C16", "C17", "D1", "D2",
@@ -13,11 +13,3 @@ pub const INVARIANTS: &[&str] = &[
 
 /// The ids of failures that no invariant check reports.
 pub(super) const OTHERS: &[&str] = &["panic", super::DETERMINISM];
-
-/// Returns an error message if `id` is not a known invariant. With `others`, the ids in `OTHERS` are accepted too.
-pub(super) fn unknown(id: &str, others: bool) -> Option<String> {
-    let more = if others { OTHERS } else { &[] };
-    let known = INVARIANTS.contains(&id) || more.contains(&id);
-    let all = || [INVARIANTS, more].concat().join(" ");
-    (!known).then(|| format!("unknown invariant {id:?}; expected one of {}", all()))
-}

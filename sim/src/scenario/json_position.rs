@@ -9,7 +9,7 @@ const DEPTH_MAX: usize = 128;
 
 /// One step of a path into a JSON value.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Step {
+pub(crate) enum Step {
     /// A key of an object.
     Key(String),
     /// An index of an array.
@@ -18,16 +18,16 @@ pub enum Step {
 
 /// A position in a text.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Position {
+pub(crate) struct Position {
     /// The line number, starting at 1.
-    pub line: usize,
+    pub(crate) line: usize,
     /// The column in bytes, starting at 1.
-    pub column: usize,
+    pub(crate) column: usize,
 }
 
 /// Splits a path such as `a.b[2].c` into keys and indexes.
 #[must_use]
-pub fn steps(path: &str) -> Vec<Step> {
+pub(crate) fn steps(path: &str) -> Vec<Step> {
     let mut out = Vec::new();
     for part in path.split('.').filter(|p| !p.is_empty()) {
         let mut pieces = part.split('[');
@@ -39,14 +39,8 @@ pub fn steps(path: &str) -> Vec<Step> {
     out
 }
 
-/// Returns the position of the value at `path`, or of the innermost enclosing value if the path does not exist. `text`
-/// must be valid JSON.
-#[must_use]
-pub fn locate(text: &str, path: &str) -> Position {
-    position(text, offset_of(text, &steps(path), false))
-}
-
-/// Like [`locate`], but returns a byte offset. With `key`, it is the offset of the value's key.
+/// Returns the byte offset of the value at `path`, or of the innermost enclosing value if the path does not exist. With
+/// `key`, it is the offset of the value's key. `text` must be valid JSON.
 pub(crate) fn offset_of(text: &str, path: &[Step], key: bool) -> usize {
     Index::default().offset_of(text, path, key)
 }
@@ -126,7 +120,7 @@ impl Index {
 
 /// Converts a byte offset to a line and column.
 #[must_use]
-pub fn position(text: &str, byte: usize) -> Position {
+pub(crate) fn position(text: &str, byte: usize) -> Position {
     let before = &text.as_bytes()[..byte.min(text.len())];
     let line = before.iter().filter(|b| **b == b'\n').count() + 1;
     let column = before.len() - before.iter().rposition(|b| *b == b'\n').map_or(0, |i| i + 1) + 1;
@@ -136,7 +130,7 @@ pub fn position(text: &str, byte: usize) -> Position {
 /// Returns the path, such as `a.b[2].c`, of the field at this position, for errors that only have a position. `text`
 /// need not be valid JSON.
 #[must_use]
-pub fn field_at(text: &str, line: usize, column: usize) -> String {
+pub(crate) fn field_at(text: &str, line: usize, column: usize) -> String {
     let start: usize = text.split_inclusive('\n').take(line.saturating_sub(1)).map(str::len).sum();
     let end = (start + column).min(text.len());
     let mut scan = Scan { bytes: text.as_bytes(), at: 0 };
@@ -311,7 +305,7 @@ mod tests {
     fn values_are_found() {
         let text = "{\n  \"a\": [1, {\"b\\\"\": \"}\"}, [2]],\n  \"c\": {\"d\": null,\n    \"e\": -3}\n}";
         let at = |path: &str| {
-            let p = locate(text, path);
+            let p = position(text, offset_of(text, &steps(path), false));
             (p.line, p.column)
         };
         assert_eq!(at(""), (1, 1));

@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 
 use serde_json::Value;
 
-use super::{SCHEMA_2, v2};
+use super::{SCHEMA, SCHEMA_1, format, upgrade};
 use crate::scenario::json_position::{Index, field_at, offset_of, position, steps};
 
 /// An error in a JSON file, with its position and field.
@@ -54,13 +54,10 @@ impl From<Problem> for Problems {
 #[must_use]
 #[doc(hidden)]
 pub fn is_schema_2(text: &str) -> bool {
-    let plain = v2::blank(text).unwrap_or_default();
+    let plain = format::blank(text).unwrap_or_default();
     let mut schema =
         serde_json::Deserializer::from_str(&plain[offset_of(&plain, &steps("schema"), false)..]).into_iter();
-    // Without the key, this is the whole file, which then holds only a seed.
-    schema
-        .next()
-        .is_some_and(|schema: Result<Value, _>| schema.is_ok_and(|schema| schema == SCHEMA_2 || schema.is_object()))
+    !schema.next().is_some_and(|schema: Result<Value, _>| schema.is_ok_and(|schema| schema == SCHEMA_1))
 }
 
 /// Creates errors for the fields of one valid scenario file, and reads the file only once for all of them.
@@ -81,12 +78,12 @@ impl Locator {
     /// Indexes `text`, which is the content of `file`.
     #[must_use]
     pub fn new(file: &str, text: &str) -> Self {
-        let plain = v2::blank(text).unwrap_or_default();
+        let plain = format::blank(text).unwrap_or_default();
         let (index, lines) = (Index::new(&plain), plain.match_indices('\n').map(|(at, _)| at + 1).collect());
         Self {
             file: file.into(),
             plain,
-            is_schema_2: text.contains(SCHEMA_2) && is_schema_2(text),
+            is_schema_2: text.contains(SCHEMA) && is_schema_2(text),
             index,
             lines,
             origins: OnceLock::new(),
@@ -96,9 +93,8 @@ impl Locator {
     /// Says which keys of the file no longer have an effect.
     #[must_use]
     pub fn notes(&self) -> Vec<Problem> {
-        let has_no_effect = |key: &&str| self.plain.contains(&format!("{:?}", key.rsplit('.').next().unwrap_or(key)));
-        let keys = ["network.typed", "settings.tolerates_stalls"].into_iter().filter(has_no_effect);
-        keys.map(|key| self.problem(key, "this key no longer has an effect")).collect()
+        let upgraded = serde_json::from_str(&self.plain).ok().and_then(|file| upgrade::upgrade(file).ok());
+        upgraded.into_iter().flat_map(|(_, notes)| notes).map(|(field, what)| self.problem(field, what)).collect()
     }
 
     /// Like [`Problem::at`].
@@ -112,13 +108,13 @@ impl Locator {
         if !self.is_schema_2 {
             return field;
         }
-        let field = v2::rename(&field);
+        let field = format::rename(&field);
         let entry = || {
             let (list, rest) = field.split_once('[')?;
             let (step, rest) = rest.split_once(']')?;
             let which = ["faults", "operations"].iter().position(|name| *name == list)?;
             let origins =
-                self.origins.get_or_init(|| v2::origins(&serde_json::from_str(&self.plain).unwrap_or_default()));
+                self.origins.get_or_init(|| format::origins(&serde_json::from_str(&self.plain).unwrap_or_default()));
             Some(format!("{list}[{}]{rest}", origins[which].get(step.parse::<usize>().ok()?)?))
         };
         entry().unwrap_or(field)
@@ -126,7 +122,7 @@ impl Locator {
 
     /// Like [`Locator::problem`], for a field whose indexes are those of the file.
     pub(super) fn of_entry(&self, field: String, what: impl Into<String>) -> Problem {
-        let field = if self.is_schema_2 { v2::rename(&field) } else { field };
+        let field = if self.is_schema_2 { format::rename(&field) } else { field };
         let byte = self.index.offset_of(&self.plain, &steps(&field), false).min(self.plain.len());
         let before = self.lines.partition_point(|start| *start <= byte);
         let column = byte - self.lines[..before].last().unwrap_or(&0) + 1;
@@ -136,11 +132,11 @@ impl Locator {
 
 /// Refuses a list with too many items before the text is parsed, which takes many times its size in memory.
 pub(super) fn check_list_lengths(file: &str, plain: &str) -> Result<(), Problem> {
-    let index = if plain.len() > 2 * v2::MAX_ITEMS { Index::new(plain) } else { Index::default() };
-    let Some((byte, length)) = index.array_longer_than(v2::MAX_ITEMS) else { return Ok(()) };
+    let index = if plain.len() > 2 * format::MAX_ITEMS { Index::new(plain) } else { Index::default() };
+    let Some((byte, length)) = index.array_longer_than(format::MAX_ITEMS) else { return Ok(()) };
     let place = position(plain, byte);
     let field = field_at(plain, place.line, place.column - 1);
-    let what = format!("the list has {length} items; no list may have more than {}", v2::MAX_ITEMS);
+    let what = format!("the list has {length} items; no list may have more than {}", format::MAX_ITEMS);
     Err(Problem::byte(file, plain, byte, field, what))
 }
 

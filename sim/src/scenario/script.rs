@@ -4,12 +4,12 @@ use core::time::Duration;
 
 use serde_json::Value;
 
-use super::v2::{self, Times};
+use super::format::{self, Times};
 use super::{ExpectedAnswer, Locator, Problem, Problems, Scenario};
 use crate::spec::workload::{Create, Kind, Op, Part};
 use crate::spec::{At, ExplicitOp, Fault, FaultSpec, Host};
 
-/// A parsed scenario file of either schema.
+/// A parsed scenario file.
 #[derive(Clone, Debug)]
 pub struct Script {
     /// The scenario, as the simulator runs it.
@@ -188,14 +188,14 @@ impl Action {
         let listed = if nodes == [Host::Sender] { Clients::Sender } else { listed };
         let clients = f.owner.clone().map_or(listed, Clients::Owner);
         match f.fault() {
-            _ if f.owner.as_ref().is_some_and(|owner| owner.starts_with(crate::spec::HOLDER)) => Self::SimulatorOnly,
+            _ if f.holder.is_some() => Self::SimulatorOnly,
             Fault::PowerCut { aim: None } => Self::Crash { nodes, torn: false },
             Fault::TornWrite => Self::Crash { nodes, torn: true },
             Fault::PowerCutAll => Self::Crash { nodes: from, torn: false },
             Fault::Kill { aim: None } => Self::Kill { nodes },
             Fault::Shutdown => Self::Stop { nodes },
             Fault::Start => Self::Start { nodes },
-            Fault::Restart | Fault::Stop => Self::Restart { nodes },
+            Fault::Restart | Fault::RestartIfRunning => Self::Restart { nodes },
             Fault::Pause => Self::Pause { nodes },
             Fault::Resume => Self::Resume { nodes },
             Fault::Partition => Self::Partition { from, to },
@@ -263,13 +263,16 @@ impl Script {
     /// Returns the problems with their positions.
     pub fn parse(file: &str, text: &str) -> Result<Self, Problems> {
         let scenario = Scenario::parse_all(file, text)?;
-        let value: Value = v2::blank(text).ok().and_then(|plain| serde_json::from_str(&plain).ok()).unwrap_or_default();
-        let is_first_schema = value["schema"] == super::SCHEMA;
+        let value: Value =
+            format::blank(text).ok().and_then(|plain| serde_json::from_str(&plain).ok()).unwrap_or_default();
+        let is_first_schema = value["schema"] == super::SCHEMA_1;
+        // A converted file would also have the keys that spell out the defaults of schema 1.
+        let value = if is_first_schema { value } else { super::upgrade::upgrade(value).unwrap_or_default().0 };
         let mut settings = Vec::new();
         for (key, section) in value.as_object().into_iter().flatten().filter(|(key, _)| *key != "comment") {
             let inner = section.as_object().into_iter().flatten().filter(|(inner, _)| *inner != "comment");
             settings.push(key.clone());
-            settings.extend(inner.map(|(inner, _)| v2::rename(&format!("{key}.{inner}"))));
+            settings.extend(inner.map(|(inner, _)| format::rename(&format!("{key}.{inner}"))));
         }
         let (spec, times) = (&scenario.spec, Times::new(&scenario.spec));
         let at = |at: &At| times.earliest(at).filter(|(_, exact)| *exact).map(|(us, _)| Duration::from_micros(us));
@@ -278,14 +281,14 @@ impl Script {
         let locator = Locator::new(file, text);
         let step = |(i, fault): (usize, &FaultSpec)| Step {
             field: locator.entry_of(format!("{faults}[{i}]")),
-            name: v2::fault_name(fault.kind),
+            name: format::fault_name(fault.kind),
             at: at(&fault.at),
             lasts: fault.hold_ms.map(|ms| Duration::from_millis(ms.unsigned_abs())),
             action: Action::of(fault),
         };
         let operation = |(i, op): (usize, &ExplicitOp)| Operation {
             field: locator.entry_of(format!("{operations}[{i}]")),
-            name: v2::operation_name(op).into(),
+            name: format::operation_name(op).into(),
             at: at(&op.at),
             client: op.client,
             call: Call::of(op),
@@ -293,13 +296,19 @@ impl Script {
         };
         Ok(Self {
             duration: Duration::from_millis((spec.timing.fault_ticks * spec.timing.tick_ms).unsigned_abs()),
-            seed_only: !is_first_schema && v2::is_seed_only(&value),
+            seed_only: !is_first_schema && format::is_seed_only(&value),
             settings,
             steps: spec.faults.explicit.iter().enumerate().map(step).collect(),
             operations: spec.workload.explicit.iter().enumerate().map(operation).collect(),
             locator,
             scenario,
         })
+    }
+
+    /// Says which keys of the file no longer have an effect.
+    #[must_use]
+    pub fn notes(&self) -> Vec<Problem> {
+        self.locator.notes()
     }
 
     /// Creates an error at the position of a field, such as `faults[2].torn` or `timing.tick`.

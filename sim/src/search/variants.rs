@@ -1,8 +1,7 @@
-//! Runs that resemble a given one: its story with another timing or generator, and a run that lacks its story.
+//! Runs that resemble a given one: its story with another timing, and a run that lacks its story.
 
 use crate::base::rng::{Purpose, Stream};
-use crate::spec::generate::Version;
-use crate::spec::{At, FaultKind, Generation, RunSettings, RunSpec};
+use crate::spec::{At, FaultKind, RunSpec};
 
 /// The number of variants that differ only in their seed, before the timing is varied too.
 const SEEDS_FIRST: u64 = 24;
@@ -65,15 +64,6 @@ const fn picks_details(kind: FaultKind) -> bool {
     matches!(kind, BitRot | Cut | HalfOpen | LatentError | Misdirected | StaleRead)
 }
 
-/// Returns the same servers, faults and operations under the rules of the current generator.
-#[must_use]
-pub fn with_current_generator(spec: &RunSpec) -> RunSpec {
-    let mut current = spec.clone();
-    RunSettings { generation: Generation::of(Version::default().into()), ..RunSettings::of(spec) }
-        .store_in(&mut current);
-    current
-}
-
 /// Returns a run that must miss the cases of `spec`, and what it lacks: the faults, or else the initial disks and the
 /// listed operations, or else the settings.
 #[must_use]
@@ -90,7 +80,5 @@ pub fn control(spec: &RunSpec) -> (RunSpec, &'static str) {
     if control != *spec {
         return (control, "initial disks and operations");
     }
-    let mut ordinary = RunSpec { seed: spec.seed, faults: control.faults, ..RunSpec::default() };
-    RunSettings::new(spec.generator()).store_in(&mut ordinary);
-    (ordinary, "settings")
+    (RunSpec { seed: spec.seed, faults: control.faults, ..RunSpec::default() }, "settings")
 }

@@ -5,7 +5,7 @@ use crate::Options;
 use crate::check::observe::Outcome;
 use crate::scenario::Scenario;
 use crate::search::shrink::{Size, Trial, remove_steps};
-use crate::spec::{At, FaultKind, FaultSpec, HOLDER, Host, RunSpec};
+use crate::spec::{At, FaultKind, FaultSpec, Host, RunSpec};
 use crate::world::application::Hit;
 
 /// The number of other seeds under which a run is tried without one of its faults. A fault that only shifts the timing
@@ -69,12 +69,12 @@ struct Search<'a> {
 fn aimed_at(hit: &Hit, fault: &FaultSpec) -> Vec<FaultSpec> {
     match hit {
         Hit::Holder(path) if fault.kind.is_on_clients() || fault.kind == FaultKind::Pause => {
-            vec![FaultSpec { node: None, owner: Some(format!("{HOLDER}{path}")), ..fault.clone() }]
+            vec![FaultSpec { node: None, owner: None, holder: Some(path.clone()), ..fault.clone() }]
         }
         Hit::Holder(_) => Vec::new(),
         Hit::Write(op, path) => {
             let own = FaultSpec { op: Some(op.clone()), path: Some(path.clone()), ..fault.clone() };
-            vec![FaultSpec { node: Some(Host::Clients.to_string()), owner: None, ..own.clone() }, own]
+            vec![FaultSpec { node: Some(Host::Clients.to_string()), owner: None, holder: None, ..own.clone() }, own]
         }
     }
 }

@@ -9,7 +9,7 @@ use quorate_core::config::Timing;
 use super::{Error, START_US};
 use crate::base::rng::{Purpose, Stream};
 use crate::scenario::{Expect, Scenario, quiet_run};
-use crate::spec::{At, FaultKind, FaultSpec, Host, RunSettings, RunSpec};
+use crate::spec::{At, FaultKind, FaultSpec, Host, RunSpec};
 
 /// What seeds inject: the name in a scenario file, the kind, and its weight. The faults that a client library cannot
 /// hide are the most frequent.
@@ -132,11 +132,10 @@ impl Setup {
         let mut spec = quiet_run(duration, Some(self.tick_ms()));
         (spec.topology.voters, spec.topology.clients) = (self.servers, self.clients);
         spec.timing.session_ms = self.granted_ms();
-        let (real, mut settings) = (usual_timing(), RunSettings::of(&spec));
+        let (real, settings) = (usual_timing(), &mut spec.settings);
         settings.container_check = Some(real.container_check_ms);
         settings.sessionless = Some(real.sessionless_ms);
         settings.min_notification = Some(real.min_notification_ms);
-        settings.store_in(&mut spec);
         spec.limits.connections_of_address = quorate_core::config::Limits::default().max_client_cnxns;
         spec
     }

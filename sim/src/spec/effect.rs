@@ -100,11 +100,11 @@ const NAMES: &[(Effect, &str)] = &[
 
 impl Effect {
     /// The number of effect kinds.
-    pub const COUNT: usize = NAMES.len();
+    pub(crate) const COUNT: usize = NAMES.len();
 
     /// Returns the effect kind with this name in scenario files.
     #[must_use]
-    pub fn by_name(name: &str) -> Option<Self> {
+    pub(crate) fn by_name(name: &str) -> Option<Self> {
         NAMES.iter().find(|(_, n)| *n == name).map(|(e, _)| *e)
     }
     /// Returns the names of all effect kinds.
@@ -119,7 +119,7 @@ impl Effect {
 
     /// Returns the more general kind that this effect also counts as, or the effect itself if there is none.
     #[must_use]
-    pub const fn wider(self) -> Self {
+    pub(crate) const fn wider(self) -> Self {
         match self {
             Self::SendElection | Self::SendQuorum | Self::Reply | Self::Notify => Self::Send,
             Self::Append | Self::SnapshotWrite => Self::Write,

@@ -190,8 +190,8 @@ pub enum Fault {
         /// Whether the clone has an empty disk. Otherwise it has a copy of the other server's disk.
         empty: bool,
     },
-    /// The server is asked to shut down gracefully.
-    Stop,
+    /// The server restarts gracefully, unless it is down.
+    RestartIfRunning,
     /// A leader transfer is requested.
     HandOver,
     /// A fault schedule (a named sequence of faults) starts.
@@ -375,7 +375,7 @@ impl FaultSpec {
             K::Suspend => Fault::Suspend,
             K::LateTimers => Fault::LateTimers { every_ms: least(1, 100) },
             K::Clone => Fault::Clone { empty: self.value == Some(1) },
-            K::Stop => Fault::Stop,
+            K::RestartIfRunning => Fault::RestartIfRunning,
             K::HandOver => Fault::HandOver,
             K::TornWrite => Fault::TornWrite,
             K::Shutdown => Fault::Shutdown,
@@ -474,7 +474,7 @@ impl Fault {
             Self::Suspend => (K::Suspend, None),
             Self::LateTimers { every_ms } => (K::LateTimers, number(every_ms)),
             Self::Clone { empty } => (K::Clone, Some(i64::from(empty))),
-            Self::Stop => (K::Stop, None),
+            Self::RestartIfRunning => (K::RestartIfRunning, None),
             Self::HandOver => (K::HandOver, None),
             Self::Schedule(_) => (K::Schedule, None),
             Self::TornWrite => (K::TornWrite, None),

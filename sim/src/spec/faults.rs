@@ -1,27 +1,26 @@
 //! The faults of a run, with the field names of the scenario file.
 
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 
 use super::{Host, Requests};
 
-/// Defines an enum and a table that maps each variant to its name in scenario files. Variants that schema 1 lacks
-/// follow in a second table.
+/// Defines an enum and a table that maps each variant to its name. The table leaves out the variants in brackets.
 macro_rules! named {
     (
         $(#[$enum_doc:meta])* enum $enum:ident;
         $(#[$table_doc:meta])* const $table:ident;
         $($(#[$doc:meta])* $variant:ident $name:literal,)*
-        $([$(#[$more_doc:meta])* const $more:ident; $($(#[$new_doc:meta])* $new:ident $new_name:literal,)*])?
+        $([$($(#[$new_doc:meta])* $new:ident $new_name:literal,)*])?
     ) => {
         $(#[$enum_doc])*
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
         pub enum $enum {
             $($(#[$doc])* #[serde(rename = $name)] $variant,)*
-            $($($(#[$new_doc])* #[serde(rename = $new_name, skip_deserializing)] $new,)*)?
+            $($($(#[$new_doc])* #[serde(rename = $new_name)] $new,)*)?
         }
 
         impl $enum {
-            /// Returns the name used in scenario files.
+            /// Returns the name used in JSON results.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self {
@@ -34,13 +33,13 @@ macro_rules! named {
         $(#[$table_doc])*
         #[doc(hidden)]
         pub const $table: &[($enum, &str)] = &[$(($enum::$variant, $name),)*];
-        $($(#[$more_doc])* #[doc(hidden)] pub const $more: &[($enum, &str)] = &[$(($enum::$new, $new_name),)*];)?
     };
 }
 
 /// The faults of a run, both generated and listed.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
 pub struct Faults {
     /// Whether swarm testing is on: the seed chooses additional fault generators and their rates.
     pub swarm: bool,
@@ -51,12 +50,11 @@ pub struct Faults {
     pub generate: Vec<Generator>,
     /// Faults that are listed individually, each with an id and a time.
     pub explicit: Vec<FaultSpec>,
-    /// Whether the seed may restart one server just after the final healing. Always on in schema 1.
+    /// Whether the seed may restart one server just after the final healing.
     #[serde(skip_serializing_if = "is_on")]
     pub restart_after_healing: bool,
     /// Whether clients sometimes misbehave: they send a wrong password, skip authentication, use the old handshake,
-    /// return to the server that has just failed them, or delete what a listed operation created. Always on in
-    /// schema 1.
+    /// return to the server that has just failed them, or delete what a listed operation created.
     #[serde(skip_serializing_if = "is_on")]
     pub client_quirks: bool,
 }
@@ -82,7 +80,7 @@ impl Default for Faults {
 named! {
     /// A kind of fault. docs/simulator-catalogue.md describes them.
     enum FaultKind;
-    /// Every fault kind that a seed can generate, with its name in schema 1.
+    /// Every fault kind that a seed can generate, with its name.
     const KINDS;
 
     /// One server loses power and part of its unsynced data. It restarts after the hold time.
@@ -172,14 +170,12 @@ named! {
     /// The machine restarts with the id of the server named in `to`. This is outside the fault model.
     Clone "clone",
     /// The server shuts down gracefully and restarts soon after. A leader transfers leadership first.
-    Stop "stop",
+    RestartIfRunning "restart-if-running",
     /// Requests a leader transfer to this server, or away from it if it is the leader.
     HandOver "hand-over",
     /// Starts the fault schedule named in `schedule`.
     Schedule "schedule",
     [
-        /// The fault kinds that only a file of schema 2 can ask for, with their names in reports.
-        const STEP_KINDS;
         /// The server loses power during its next log write, of which only the beginning reaches the disk.
         TornWrite "torn-write",
         /// The server shuts down gracefully and stays down.
@@ -217,16 +213,16 @@ named! {
 impl FaultKind {
     /// Returns whether `node` names the clients that a fault of this kind affects.
     #[must_use]
-    pub const fn is_on_clients(self) -> bool {
+    pub(crate) const fn is_on_clients(self) -> bool {
         matches!(
             self,
             Self::ExpireSession | Self::DropReply | Self::DelayClient | Self::BlackholeClient | Self::DisconnectClient
         )
     }
 
-    /// Returns whether this is one of the [`STEP_KINDS`].
+    /// Returns whether faults of this kind are only ever listed, and so are not among the [`KINDS`].
     #[must_use]
-    pub fn is_step(self) -> bool {
+    pub(crate) fn is_step(self) -> bool {
         self > Self::Schedule
     }
 }
@@ -283,6 +279,7 @@ named! {
 /// Generates faults of one kind at random times.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[non_exhaustive]
 pub struct Generator {
     /// The kind of fault to generate.
     pub kind: FaultKind,
@@ -356,17 +353,17 @@ pub enum PartitionMode {
 /// One fault as written in a scenario file, with its id, time and target.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[non_exhaustive]
 pub struct FaultSpec {
     /// The id by which `after` and the minimiser refer to this fault.
     pub id: u32,
     /// The time at which the fault is injected.
-    #[serde(deserialize_with = "instant")]
     pub at: At,
     /// The kind of fault.
     #[serde(rename = "do")]
     pub kind: FaultKind,
-    /// The target server of a process, disk, clock or slow-receiver fault. A pause may also target a client. In
-    /// schema 2, this and the two sides may be a comma-separated list of any [`Host`].
+    /// The target server of a process, disk, clock or slow-receiver fault. A pause may also target a client.
+    /// This and the two sides may be a comma-separated list of any [`Host`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
     /// The first side of a network fault: a comma-separated list of servers or clients, or `*`.
@@ -410,6 +407,9 @@ pub struct FaultSpec {
     /// For a fault on clients, instead of `node`: the ephemeral znode, or its parent, whose owners it hits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
+    /// Like `owner`, but selects only the owner of that znode, or else of its oldest ephemeral child.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub holder: Option<String>,
     /// For drop-reply: the only operation whose reply is dropped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub op: Option<String>,
@@ -422,7 +422,10 @@ impl FaultSpec {
     /// Returns whether the targets are known only when the fault is injected, or are several servers.
     pub(crate) fn needs_resolving(&self) -> bool {
         let mut hosts = [&self.node, &self.from, &self.to].into_iter().flat_map(|names| Host::list(names.as_ref()));
-        self.owner.is_some() || self.node.as_ref().is_some_and(|names| names.contains(',')) || hosts.any(Host::is_role)
+        self.owner.is_some()
+            || self.holder.is_some()
+            || self.node.as_ref().is_some_and(|names| names.contains(','))
+            || hosts.any(Host::is_role)
     }
 
     /// Creates a fault of the given kind with all optional fields unset.
@@ -440,6 +443,7 @@ impl FaultSpec {
             effect: None,
             schedule: None,
             owner: None,
+            holder: None,
             op: None,
             path: None,
         }
@@ -448,7 +452,7 @@ impl FaultSpec {
 
 /// A point in time during a run, specified in one of five ways.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, untagged)]
+#[serde(deny_unknown_fields, untagged, expecting = "expected a time such as {\"tick\": 3} or {\"us\": 500}")]
 pub enum At {
     /// A time in ticks.
     Tick {
@@ -488,20 +492,6 @@ pub enum At {
     },
 }
 
-/// Deserialises an [`At`], and also accepts `{"ms": n}`, which is converted to microseconds.
-pub(super) fn instant<'de, D: Deserializer<'de>>(d: D) -> Result<At, D::Error> {
-    #[derive(Deserialize)]
-    #[serde(untagged)]
-    enum Written {
-        Ms { ms: u64 },
-        At(At),
-    }
-    Ok(match Written::deserialize(d)? {
-        Written::Ms { ms } => At::Us { us: ms.saturating_mul(1000) },
-        Written::At(at) => at,
-    })
-}
-
 /// Whether a fault is injected just before or just after an effect.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -513,16 +503,13 @@ pub enum When {
     After,
 }
 
-/// Precedes the path in `owner` if only the owner of that znode, or of its oldest child, is meant. A scenario file has the
-/// key `holder` for that, but `FaultSpec` cannot gain a field.
-pub(crate) const HOLDER: &str = "oldest ";
-
 /// Returns a one-line description of a fault.
 pub(crate) fn describe(fault: &FaultSpec) -> String {
     let mut text = format!("fault {} {}", fault.id, crate::base::names::fault_name(fault.kind.name()));
     let parts = [("on", &fault.node), ("from", &fault.from), ("to", &fault.to), ("effect", &fault.effect)];
-    for (word, value) in parts.into_iter().chain([("owner of", &fault.owner), ("op", &fault.op), ("path", &fault.path)])
-    {
+    let on_clients =
+        [("owner of", &fault.owner), ("holder of", &fault.holder), ("op", &fault.op), ("path", &fault.path)];
+    for (word, value) in parts.into_iter().chain(on_clients) {
         if let Some(value) = value {
             text += &format!(" {word} {value}");
         }

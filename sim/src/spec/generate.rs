@@ -1,106 +1,96 @@
-//! Generates the run for a seed: its servers, settings, workload and faults.
+//! Generates the run of a seed: its servers, settings, workload and faults.
 //!
-//! Generator 3 is the current one, and may change between releases. Generators 1 and 2 are frozen, because released
-//! files name them. The three share code, so a test compares the frozen ones with samples of their draws. If a change
-//! fails that test, make it in `v3`, or copy the shared function there first.
+//! Some seeds are `production` runs, some have an operator's `mishaps`, and some `focus` on one mechanism. The others
+//! are `general` runs with further `combinations`. A share of each is judged by outcomes alone.
 
+mod combinations;
 mod defaults;
 mod extensions;
+mod focus;
+mod general;
 mod kinds;
+mod mishaps;
+mod operators;
+mod production;
 mod scripts;
-mod v1;
-mod v2;
-mod v3;
 
-use std::fmt;
-use std::str::FromStr;
-
-use serde::{Deserialize, Serialize};
-
+use crate::base::rng::{Purpose, Stream, hash_name};
 use crate::spec::workload::random_mix;
-use crate::spec::{Generator, PartitionMode, RunSpec, Schedule};
-pub use defaults::swarm;
+use crate::spec::{Budget, FaultKind, Generator, PartitionMode, RunSpec, Schedule};
 pub(crate) use defaults::{epoch_len, snap_count, window};
+use kinds::Kind;
 
-/// A version of the generator.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
-#[serde(try_from = "u32", into = "u32")]
-#[non_exhaustive]
-pub enum Version {
-    /// Frozen. The generator of files and reports that name none. Its features depend on the range of the seed.
-    V1 = 1,
-    /// Frozen. Every seed can draw every feature and setting, for a safety run, a convergence run or a service run.
-    V2 = 2,
-    /// The current generator. It adds focused runs, and production runs, which are compared with a model of ZooKeeper.
-    #[default]
-    V3 = 3,
-}
-
-#[doc(hidden)]
-impl Version {
-    /// Returns the version that `spec` comes from, or whose rules it follows.
-    #[must_use]
-    pub fn of(spec: &RunSpec) -> Self {
-        spec.generator().try_into().unwrap_or_default()
-    }
-}
-
-impl From<Version> for u32 {
-    fn from(version: Version) -> Self {
-        version as Self
-    }
-}
-
-impl TryFrom<u32> for Version {
-    type Error = String;
-
-    fn try_from(number: u32) -> Result<Self, String> {
-        number.to_string().parse()
-    }
-}
-
-impl FromStr for Version {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        match text {
-            "1" => Ok(Self::V1),
-            "2" => Ok(Self::V2),
-            "3" => Ok(Self::V3),
-            _ => Err(format!("unknown generator {}; this version of Quorate has 1, 2 and 3", text.escape_debug())),
-        }
-    }
-}
-
-impl fmt::Display for Version {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        u32::from(*self).fmt(f)
-    }
-}
+/// One in this many seeds is a production run. It costs about five other runs.
+const PRODUCTION_ONE_IN: u64 = 16;
+/// One in this many of the other seeds has an operator's mishaps.
+const MISHAPS_ONE_IN: u64 = 40;
+/// One in this many of the remaining seeds is a production run with episodes. It costs about three other runs.
+const EPISODES_ONE_IN: u64 = 16;
+/// The share of runs, per thousand, in which the page cache hides bit rot.
+const PAGE_CACHE_PERMILLE: u64 = 400;
+/// The share of the other runs with many faults, per thousand, that are focused.
+const FOCUS_PERMILLE: u64 = 400;
+/// The same for those that would leave the fault model on purpose, and so be only partly checked.
+const HOSTILE_FOCUS_PERMILLE: u64 = 750;
+const HOSTILE: &[FaultKind] = &[FaultKind::Replay, FaultKind::LyingDisk, FaultKind::Clone, FaultKind::Standalone];
+/// The share of the safety runs, per thousand, that get a deadline.
+const DEADLINE_PERMILLE: u64 = 300;
+/// The share of runs, per thousand, without the protocol monitor. A wrong step then goes on until it does harm.
+const OUTCOMES_ONLY_PERMILLE: u64 = 330;
 
 impl RunSpec {
-    /// Returns the fault generators that `faults.swarm` adds.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn swarm(&self) -> Vec<Generator> {
-        swarm(self)
-    }
-
-    /// Returns the run of `seed`, which is that of `quorate sim run`.
+    /// Returns the run of `seed`, which is that of `quorate sim run`. It may differ between versions of Quorate.
     #[must_use]
     pub fn from_seed(seed: u64) -> Self {
-        v3::generate(seed)
+        generate(seed)
     }
+}
 
-    /// Returns the run that a version of the generator makes of `seed`.
-    #[must_use]
-    pub fn generated(version: Version, seed: u64) -> Self {
-        match version {
-            Version::V1 => Self::seeded(seed),
-            Version::V2 => v2::generate(seed),
-            Version::V3 => v3::generate(seed),
-        }
+fn generate(seed: u64) -> RunSpec {
+    if stream(seed, "kind").below(PRODUCTION_ONE_IN) == 0 {
+        return production::generate(seed);
     }
+    if stream(seed, "has mishaps").below(MISHAPS_ONE_IN) == 0 {
+        return mishaps::generate(seed);
+    }
+    if stream(seed, "has episodes").below(EPISODES_ONE_IN) == 0 {
+        return production::episodes::generate(seed);
+    }
+    let kind = match Kind::of(seed) {
+        Kind::Safety if stream(seed, "deadline").permille(DEADLINE_PERMILLE) => Kind::Convergence,
+        kind => kind,
+    };
+    let mut spec = general::generate(seed, kind);
+    let focus_permille = if is_hostile(&spec) { HOSTILE_FOCUS_PERMILLE } else { FOCUS_PERMILLE };
+    if kind != Kind::Service && stream(seed, "is focused").permille(focus_permille) {
+        spec = focus::generate(seed, kind);
+    } else {
+        combinations::add(&mut spec);
+    }
+    spec.settings.outcomes_only = stream(seed, "outcomes only").permille(OUTCOMES_ONLY_PERMILLE).then_some(true);
+    spec.settings.page_cache =
+        (spec.has_fault(FaultKind::BitRot) && stream(seed, "page cache").permille(PAGE_CACHE_PERMILLE)).then_some(true);
+    spec.settings.resumes_checks = may_give_up_data(&spec).then_some(true);
+    if spec.has_fault(FaultKind::Lose) || spec.has_fault(FaultKind::Duplicate) {
+        spec.settings.checksums.get_or_insert(true);
+    }
+    spec
+}
+
+fn is_hostile(spec: &RunSpec) -> bool {
+    let changes_bytes = spec.has_fault(FaultKind::Corrupt) && !spec.has_checksums();
+    spec.disk.budget == Budget::Unlimited || changes_bytes || HOSTILE.iter().any(|kind| spec.has_fault(*kind))
+}
+
+fn may_give_up_data(spec: &RunSpec) -> bool {
+    let top = &spec.topology;
+    let skips_sizes = !top.reconfig && top.scaling.windows(2).any(|sizes| sizes[0].abs_diff(sizes[1]) > 1);
+    top.forced_members || skips_sizes || spec.has_fault(FaultKind::Standalone) || spec.has_operator()
+}
+
+/// Returns the random stream for one decision, so that a change to one decision does not affect the others.
+fn stream(seed: u64, decision: &str) -> Stream {
+    Stream::new(seed, Purpose::Spec, hash_name(decision))
 }
 
 /// Increases the weights of `ops` in the operation mix of this seed.
@@ -117,10 +107,11 @@ fn boost_ops(seed: u64, spec: &mut RunSpec, ops: &[(&str, u32)]) {
 /// Returns the name that identifies a fault generator. It seeds that generator's random stream, so it must not change.
 pub(crate) fn generator_name(g: &Generator) -> String {
     let schedule = g.schedule.map_or("", Schedule::name);
-    format!("{} {schedule} {}", g.kind.name(), g.effect.as_deref().unwrap_or_default())
+    let kind = if g.kind == FaultKind::RestartIfRunning { "stop" } else { g.kind.name() };
+    format!("{kind} {schedule} {}", g.effect.as_deref().unwrap_or_default())
 }
 
-/// All partition shapes. Released files depend on their order.
+/// All partition shapes. Stored runs depend on their order.
 pub(crate) const MODES: &[PartitionMode] = &[
     PartitionMode::Isolate,
     PartitionMode::Split,

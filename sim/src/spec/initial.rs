@@ -20,14 +20,14 @@ const PADDING: usize = 4096;
 
 /// Parses a zxid written as decimal `epoch.counter`.
 #[must_use]
-pub fn parse_zxid(text: &str) -> Option<Zxid> {
+pub(crate) fn parse_zxid(text: &str) -> Option<Zxid> {
     let (epoch, counter) = text.split_once('.')?;
     Some(Zxid::new(epoch.parse().ok()?, counter.parse().ok()?))
 }
 
 /// Returns the log record for `zxid`, which creates the znode `/log-EPOCH-COUNTER` without a session.
 #[must_use]
-pub fn record(zxid: Zxid) -> Bytes {
+pub(crate) fn record(zxid: Zxid) -> Bytes {
     record_with(zxid, b"initial")
 }
 
@@ -60,7 +60,7 @@ struct DiskHistory {
 impl DiskHistory {
     fn new(disk: &InitialDisk) -> Self {
         let zxids = |list: &[String]| list.iter().filter_map(|z| parse_zxid(z)).collect();
-        let snapshots: Vec<String> = disk.snapshots.iter().chain(&disk.snapshot).cloned().collect();
+        let snapshots: Vec<String> = disk.snapshots.clone();
         Self { log: zxids(&disk.log), snapshots: zxids(&snapshots), foreign: disk.left_by.is_some() }
     }
 
@@ -75,21 +75,21 @@ impl DiskHistory {
 
 /// The transaction histories on the initial disks, by server.
 #[derive(Debug)]
-pub struct Histories {
+pub(crate) struct Histories {
     disks: BTreeMap<String, DiskHistory>,
 }
 
 impl Histories {
     /// Collects the histories of the initial disks in `topology`.
     #[must_use]
-    pub fn new(topology: &Topology) -> Self {
+    pub(crate) fn new(topology: &Topology) -> Self {
         Self { disks: topology.initial.iter().map(|(name, d)| (name.clone(), DiskHistory::new(d))).collect() }
     }
 
     /// Returns the full history up to the end of this server's log. Where the log starts after a snapshot or has a gap,
     /// the snapshot supplies the earlier history.
     #[must_use]
-    pub fn log(&self, name: &str) -> Vec<Zxid> {
+    pub(crate) fn log(&self, name: &str) -> Vec<Zxid> {
         self.log_up_to(name, Zxid(i64::MAX))
     }
 
@@ -120,27 +120,27 @@ impl Histories {
 
     /// Returns whether another implementation wrote this server's directory.
     #[must_use]
-    pub fn is_left(&self, name: &str) -> bool {
+    pub(crate) fn is_left(&self, name: &str) -> bool {
         self.disks.get(name).is_some_and(|disk| disk.foreign)
     }
 
     /// Returns the server name, zxid and history of every snapshot.
     #[must_use]
-    pub fn snapshots(&self) -> Vec<(&str, Zxid, Vec<Zxid>)> {
+    pub(crate) fn snapshots(&self) -> Vec<(&str, Zxid, Vec<Zxid>)> {
         let all = self.disks.iter().flat_map(|(name, disk)| disk.snapshots.iter().map(move |z| (name.as_str(), *z)));
         all.map(|(name, z)| (name, z, self.up_to(name, z))).collect()
     }
 
     /// Returns the committed history, which is the longest history in a snapshot written by Quorate.
     #[must_use]
-    pub fn tip(&self) -> Vec<Zxid> {
+    pub(crate) fn tip(&self) -> Vec<Zxid> {
         let ours = self.snapshots().into_iter().filter(|(name, ..)| !self.is_left(name));
         ours.map(|(_, _, history)| history).max_by_key(Vec::len).unwrap_or_default()
     }
 
     /// Returns whether this server's log or one of its snapshots contains all of `history`.
     #[must_use]
-    pub fn holds(&self, name: &str, history: &[Zxid]) -> bool {
+    pub(crate) fn holds(&self, name: &str, history: &[Zxid]) -> bool {
         let snapshot = |(owner, _, held): &(&str, Zxid, Vec<Zxid>)| *owner == name && held.starts_with(history);
         self.log(name).starts_with(history) || self.snapshots().iter().any(snapshot)
     }

@@ -3,7 +3,7 @@
 use quorate_core::knob::Knobs;
 
 use crate::spec::latency::is_within;
-use crate::spec::{FaultKind, FaultSpec, HealedQuorum, Host, Limits, RunSettings, RunSpec, Setting};
+use crate::spec::{FaultKind, FaultSpec, HealedQuorum, Host, Limits, RunSpec, Setting};
 
 /// The operations of a mix that may make a server warn: of an exceeded quota, or of a request that is too long.
 pub(crate) const WARNING_OPS: [&str; 5] = ["quota", "hard-quota", "odd", "edge", "long-acl"];
@@ -57,18 +57,11 @@ impl RunKind {
 
 #[doc(hidden)]
 impl RunSpec {
-    /// Returns the kind of this run. One that sets `checks.service` is a service run only if it has that shape.
-    #[must_use]
-    pub fn kind(&self) -> RunKind {
-        self.kind_with(&RunSettings::of(self))
-    }
-
     /// Returns whether this is a production run that is judged by its twin. After a first episode, the two would have
     /// other leaders and clients, and the next fault would not be the same in both.
     #[must_use]
     pub(crate) fn has_twin(&self) -> bool {
-        let settings = RunSettings::of(self);
-        self.kind_with(&settings) == RunKind::Production && settings.episodes != Some(true) && self.checks.safety
+        self.kind() == RunKind::Production && self.settings.episodes != Some(true) && self.checks.safety
     }
 
     /// Returns whether the run lists or generates faults of this kind.
@@ -79,16 +72,17 @@ impl RunSpec {
 
     /// Returns whether an operator installs the servers, and has the only workload.
     pub(crate) fn has_operator(&self) -> bool {
-        let settings = RunSettings::of(self);
-        settings.operator_steps.or(settings.operator_mishaps).is_some()
+        self.settings.operator_steps.or(self.settings.operator_mishaps).is_some()
     }
 
-    pub(crate) fn kind_with(&self, settings: &RunSettings) -> RunKind {
+    /// Returns the kind of this run. One that sets `checks.service` is a service run only if it has that shape.
+    #[must_use]
+    pub fn kind(&self) -> RunKind {
         if !self.checks.liveness {
             RunKind::Safety
-        } else if settings.is_production() {
+        } else if self.settings.is_production() {
             RunKind::Production
-        } else if self.checks.service && is_within(self, 1) && has_one_fault(self) && is_undisturbed(self, settings) {
+        } else if self.checks.service && is_within(self, 1) && has_one_fault(self) && is_undisturbed(self) {
             RunKind::Service
         } else {
             RunKind::Convergence
@@ -107,7 +101,8 @@ impl FaultSpec {
 fn has_one_fault(spec: &RunSpec) -> bool {
     use FaultKind as K;
     let is_simple = |fault: &FaultSpec| {
-        let is_command = matches!(fault.kind, K::Stop | K::Shutdown | K::Restart | K::HandOver | K::TransferLeader);
+        let is_command =
+            matches!(fault.kind, K::RestartIfRunning | K::Shutdown | K::Restart | K::HandOver | K::TransferLeader);
         let is_failure = matches!(fault.kind, K::Kill | K::PowerCut | K::Pause | K::SlowReceiver | K::SlowDisk);
         let targets: Vec<Host> = Host::list(fault.node.as_ref()).collect();
         let is_on_one_server = matches!(targets[..], [] | [Host::Server(_) | Host::Leader | Host::Follower]);
@@ -122,7 +117,7 @@ fn has_one_fault(spec: &RunSpec) -> bool {
 }
 
 /// Returns whether nothing but the fault may delay a request or change the leader.
-pub(crate) fn is_undisturbed(spec: &RunSpec, settings: &RunSettings) -> bool {
+pub(crate) fn is_undisturbed(spec: &RunSpec) -> bool {
     let (topology, limits, default) = (&spec.topology, &spec.limits, Limits::default());
     let has_fixed_members = !topology.reconfig && topology.scaling.is_empty();
     let are_servers_alike = topology.zookeeper.is_empty() && topology.initial.is_empty() && !topology.impostor;
@@ -132,7 +127,7 @@ pub(crate) fn is_undisturbed(spec: &RunSpec, settings: &RunSettings) -> bool {
         || !limits.rate_limits.is_empty()
         || limits.outstanding < default.outstanding
         || limits.client_output < default.client_output;
-    let has_knob = settings.knobs != Knobs::default();
-    let has_setting = DISTURBING_SETTINGS.iter().any(|setting| settings.get(*setting).is_some());
+    let has_knob = spec.settings.knobs != Knobs::default();
+    let has_setting = DISTURBING_SETTINGS.iter().any(|setting| spec.settings.get(*setting).is_some());
     has_fixed_members && are_servers_alike && !is_throttled && !has_knob && !has_setting
 }

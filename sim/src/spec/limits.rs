@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 /// The size limits and throttles that simulated servers are configured with.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
 pub struct Limits {
     /// The size in bytes above which the log rolls to a new file; 0 means never.
     pub log_size: u64,
@@ -84,7 +85,7 @@ fn is_default_hold(ms: &i64) -> bool {
 impl Limits {
     /// Returns the memory budget in bytes of the server with this index, or 0 if it has none.
     #[must_use]
-    pub fn memory_budget_of(&self, server: usize) -> u64 {
+    pub(crate) fn memory_budget_of(&self, server: usize) -> u64 {
         self.memory_budget.iter().cycle().nth(server).copied().unwrap_or(0)
     }
 }

@@ -11,7 +11,7 @@ use quorate_core::ids::Sid;
 use crate::spec::Topology;
 
 /// The groups of voters and their weights. A majority quorum is a single group in which every voter has weight 1.
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Quorum {
     /// The members of each group, as zero-based server index and weight.
     groups: Vec<Vec<(usize, u64)>>,

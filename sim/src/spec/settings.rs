@@ -1,15 +1,11 @@
-//! Named settings: the generator's version, the knobs, and the settings of servers that are not fields of [`RunSpec`].
-//!
-//! A run reads them from the fields of [`RunSettings`]. [`stored`] is how a `RunSpec` keeps them.
+//! The knobs of a run, and the settings that all its servers share, apart from those of `Timing` and `Limits`.
 
-pub(super) mod stored;
+use std::collections::BTreeMap;
 
 use quorate_core::knob::{Knob, Knobs};
+use serde::{Deserialize, Serialize};
 
-use super::{FaultKind, Generation, RunSpec};
-
-/// The name of the generator's version. It is absent for generator 1.
-const GENERATOR: &str = "generator";
+use super::{FaultKind, RunSpec};
 
 const MAX_BYTES: i64 = 1 << 30;
 const MAX_COUNT: i64 = 1_000_000;
@@ -42,7 +38,7 @@ impl Values {
     }
 }
 
-/// Gives the type of a field of [`RunSettings`], and converts a stored number to it.
+/// Gives the type of a field of [`RunSettings`], and converts a number to it.
 macro_rules! value {
     (Flag) => {
         bool
@@ -60,26 +56,28 @@ macro_rules! value {
 
 macro_rules! settings {
     ($($variant:ident $name:ident $values:ident $(($($bound:expr),*))?, $doc:literal;)*) => {
-        /// The named settings of a run. One that is `None` has the value from `crate::spec::setup`.
-        #[derive(Clone, PartialEq, Debug)]
-        pub(crate) struct RunSettings {
-            pub(crate) generation: &'static Generation,
-            pub(crate) knobs: Knobs,
-            $(#[doc = $doc] pub(crate) $name: Option<value!($values)>,)*
+        /// The settings and knobs of a run, named as in a scenario file. A duration is in ms. A setting that is `None`
+        /// has the server's default, scaled to the tick.
+        #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+        #[serde(into = "BTreeMap<String, i64>", try_from = "BTreeMap<String, i64>")]
+        #[non_exhaustive]
+        pub struct RunSettings {
+            /// The legal but poor choices that the servers make on purpose.
+            pub knobs: Knobs,
+            $(#[doc = $doc] pub $name: Option<value!($values)>,)*
         }
 
         impl RunSettings {
-            /// Returns the settings of a run that names only its generator.
-            pub(crate) fn new(generator: u32) -> Self {
-                Self { generation: Generation::of(generator), knobs: Knobs::default(), $($name: None,)* }
-            }
-
             pub(crate) fn get(&self, setting: Setting) -> Option<i64> {
                 match setting { $(Setting::$variant => self.$name.map(i64::from),)* }
             }
 
             pub(crate) const fn set(&mut self, setting: Setting, value: u64) {
                 match setting { $(Setting::$variant => self.$name = Some(value!($values, value)),)* }
+            }
+
+            const fn clear(&mut self, setting: Setting) {
+                match setting { $(Setting::$variant => self.$name = None,)* }
             }
         }
 
@@ -130,7 +128,6 @@ settings! {
     ContainerMaxPerMinute container_max_per_minute Number(1, MAX_COUNT), "How many of them are deleted per minute.";
     SlowRequest slow_request Millis(0), "A request that takes longer is reported; 0s is never.";
     LeaderTimeout leader_timeout Millis(0), "When a silent leader is replaced (quorate.leaderTimeout); 0s is off.";
-    ToleratesStalls tolerates_stalls Flag, "Has no effect: every server applies commits ahead of its own disk.";
 
     ConnectFillCount connect_fill_count Number(1, MAX_COUNT), "The tokens that are added per limits.connect_fill.";
     ConnectDropIncrease connect_drop_increase Number(0, MILLION), "The step up of the share of drops, per million.";
@@ -186,51 +183,103 @@ settings! {
     QuorumLoginServers quorum_login_servers Number(0, MAX_COUNT), "Only this many servers, from s1 on, log in.";
 }
 
-/// Returns the values of the named setting, if there is one.
-fn values_of(name: &str) -> Option<Values> {
-    let of_servers = Setting::ALL.iter().find(|setting| setting.name() == name).map(|setting| setting.values());
-    let of_knob = || Knob::ALL.iter().any(|knob| knob.name() == name).then_some(Values::Flag);
-    of_servers.or_else(of_knob).or_else(|| (name == GENERATOR).then_some(Values::Number(2, 3)))
+impl Setting {
+    fn named(name: &str) -> Option<Self> {
+        Self::ALL.iter().copied().find(|setting| setting.name() == name)
+    }
+}
+
+impl From<RunSettings> for BTreeMap<String, i64> {
+    fn from(settings: RunSettings) -> Self {
+        settings.named().map(|(name, value)| (name.into(), value)).collect()
+    }
+}
+
+impl TryFrom<BTreeMap<String, i64>> for RunSettings {
+    type Error = String;
+
+    fn try_from(named: BTreeMap<String, i64>) -> Result<Self, String> {
+        let mut settings = Self::default();
+        named.iter().try_for_each(|(name, value)| settings.set_named(name, *value))?;
+        Ok(settings)
+    }
 }
 
 impl RunSettings {
+    /// Returns the settings that have a value and the knobs that are on, by name.
+    pub(crate) fn named(&self) -> impl Iterator<Item = (&'static str, i64)> {
+        let values = Setting::ALL.iter().filter_map(|setting| Some((setting.name(), self.get(*setting)?)));
+        values.chain(self.each_knob().map(|knob| (knob.name(), 1)))
+    }
+
+    fn set_named(&mut self, name: &str, value: i64) -> Result<(), String> {
+        match (Setting::named(name), Knob::ALL.iter().find(|knob| knob.name() == name)) {
+            (None, None) => return Err(format!("unknown setting {name:?}")),
+            (Some(setting), _) if setting.values().contains(value) => self.set(setting, value.unsigned_abs()),
+            (_, Some(knob)) if value == 1 => self.knobs = self.each_knob().chain([*knob]).collect(),
+            (_, Some(_)) if value == 0 => self.remove(name),
+            _ => return Err(format!("the setting {name} cannot be {value}")),
+        }
+        Ok(())
+    }
+
+    /// Gives a setting its default, or turns a knob off.
+    pub(crate) fn remove(&mut self, name: &str) {
+        match Setting::named(name) {
+            Some(setting) => self.clear(setting),
+            None => self.knobs = self.each_knob().filter(|knob| knob.name() != name).collect(),
+        }
+    }
+
     /// Returns the knobs that are on.
     pub(crate) fn each_knob(&self) -> impl Iterator<Item = Knob> {
         Knob::ALL.iter().copied().filter(|knob| self.knobs.has(*knob))
-    }
-
-    /// Returns whether the servers manage their own membership, and follow the sizes in `topology.scaling`.
-    pub(crate) fn joins(&self, spec: &RunSpec) -> bool {
-        let is_small = spec.servers() <= quorate_core::config::MAX_SIZE as usize;
-        spec.topology.reconfig && !spec.topology.scaling.is_empty() && self.generation.may_join && is_small
-    }
-
-    /// Returns whether the run has what an operator with this many machines needs.
-    pub(crate) fn suits_operator(spec: &RunSpec, machines: usize) -> bool {
-        let top = &spec.topology;
-        let is_plain = top.observers == 0 && top.groups.is_empty() && top.scaling.is_empty() && !top.forced_members;
-        is_plain && spec.servers() == machines && top.clients > 0 && top.reconfig && top.super_digest
-    }
-
-    /// Returns whether the servers other than ZooKeeper have checksums. They change nothing unless bytes are corrupted,
-    /// so other runs do without them by default.
-    pub(crate) fn has_checksums(&self, spec: &RunSpec) -> bool {
-        self.checksums.unwrap_or_else(|| self.generation.version > 1 && spec.has_fault(FaultKind::Corrupt))
     }
 
     /// Returns whether servers, the network and clients behave as in production (docs/production-runs.md).
     pub(crate) fn is_production(&self) -> bool {
         self.production == Some(true)
     }
+}
 
-    /// Returns the position of a client among those that generate operations, if it does, and their number.
-    pub(crate) fn worker(&self, spec: &RunSpec, client: usize) -> (Option<usize>, usize) {
-        let idle = self.idle_clients.unwrap_or(0) as usize;
-        (client.checked_sub(idle), (spec.topology.clients as usize).saturating_sub(idle))
+impl RunSpec {
+    /// Returns the value of a setting, if the run has one. The names are those of `settings` and `knobs` in a scenario
+    /// file. A duration is in ms, and a flag or a knob is 1 if it is on.
+    #[must_use]
+    pub fn setting(&self, name: &str) -> Option<i64> {
+        self.settings.named().find(|(own, _)| *own == name).map(|(_, value)| value)
     }
 
-    /// Returns whether the run verifies the claims and timeouts of servers.
-    pub(crate) const fn verifies_claims(&self, spec: &RunSpec) -> bool {
-        spec.checks.service || self.generation.always_verifies_claims
+    /// Gives a setting or a knob a value, in the form of [`RunSpec::setting`].
+    ///
+    /// # Errors
+    /// Fails if there is no such setting, or if it cannot have this value.
+    pub fn set_setting(&mut self, name: &str, value: i64) -> Result<(), String> {
+        self.settings.set_named(name, value)
+    }
+
+    /// Returns whether the servers manage their own membership, and follow the sizes in `topology.scaling`.
+    pub(crate) const fn joins(&self) -> bool {
+        let is_small = self.servers() <= quorate_core::config::MAX_SIZE as usize;
+        self.topology.reconfig && !self.topology.scaling.is_empty() && is_small
+    }
+
+    /// Returns whether the run has what an operator with this many machines needs.
+    pub(crate) const fn suits_operator(&self, machines: usize) -> bool {
+        let top = &self.topology;
+        let is_plain = top.observers == 0 && top.groups.is_empty() && top.scaling.is_empty() && !top.forced_members;
+        is_plain && self.servers() == machines && top.clients > 0 && top.reconfig && top.super_digest
+    }
+
+    /// Returns whether the servers other than ZooKeeper have checksums. They change nothing unless bytes are corrupted,
+    /// so other runs do without them by default.
+    pub(crate) fn has_checksums(&self) -> bool {
+        self.settings.checksums.unwrap_or_else(|| self.has_fault(FaultKind::Corrupt))
+    }
+
+    /// Returns the position of a client among those that generate operations, if it does, and their number.
+    pub(crate) fn worker(&self, client: usize) -> (Option<usize>, usize) {
+        let idle = self.settings.idle_clients.unwrap_or(0) as usize;
+        (client.checked_sub(idle), (self.topology.clients as usize).saturating_sub(idle))
     }
 }

@@ -44,23 +44,23 @@ pub(crate) fn ensemble(spec: &RunSpec) -> Arc<Configuration> {
 /// comment says why they cannot.
 pub(crate) fn peer_config(
     spec: &RunSpec,
-    settings: &RunSettings,
     ensemble: &Arc<Configuration>,
     node: usize,
     identity: usize,
     incarnation: u32,
     switches: Features,
 ) -> PeerConfig {
+    let settings = &spec.settings;
     let authenticates =
         spec.topology.quorum_logins && !(spec.topology.anonymous_impostor && impostor(spec) == Some(node));
     PeerConfig {
         sid: Sid(identity as i64 + 1),
         ensemble: Some(ensemble.clone()),
         kind: if spec.is_voter(identity) { MemberKind::Participant } else { MemberKind::Observer },
-        timing: timing(spec, settings),
-        limits: limits(spec, settings, identity),
-        storage: storage(spec, settings),
-        features: features(spec, settings, switches),
+        timing: timing(spec),
+        limits: limits(spec, identity),
+        storage: storage(spec),
+        features: features(spec, switches),
         // An observer master listens on its quorum port.
         observer_port: spec.topology.observer_masters.then(|| port_number(Port::Quorum)),
         // The world sets this from the server's files.
@@ -89,7 +89,8 @@ fn number<T: TryFrom<i64>>(setting: Option<i64>, default: T) -> T {
 }
 
 /// A simulated tick is short, so the other intervals are in proportion to it, except in production.
-pub(crate) fn timing(spec: &RunSpec, settings: &RunSettings) -> Timing {
+pub(crate) fn timing(spec: &RunSpec) -> Timing {
+    let settings = &spec.settings;
     let (t, default) = (&spec.timing, Timing::default());
     let tick = t.tick_ms;
     let interval = |setting, real, scaled| number(setting, if settings.is_production() { real } else { scaled });
@@ -115,11 +116,12 @@ pub(crate) fn timing(spec: &RunSpec, settings: &RunSettings) -> Timing {
         container_max_per_minute: number(settings.container_max_per_minute, default.container_max_per_minute),
         // The world sets this, because simulated ZooKeeper servers lack the feature.
         failover_hold_ms: 0,
-        leader_timeout_ms: configured_leader_timeout_ms(spec, settings),
+        leader_timeout_ms: configured_leader_timeout_ms(spec),
     }
 }
 
-fn limits(spec: &RunSpec, settings: &RunSettings, identity: usize) -> Limits {
+fn limits(spec: &RunSpec, identity: usize) -> Limits {
+    let settings = &spec.settings;
     let (l, default) = (&spec.limits, Limits::default());
     Limits {
         frame_max: number(settings.max_buffer, default.frame_max),
@@ -170,23 +172,23 @@ fn limits(spec: &RunSpec, settings: &RunSettings, identity: usize) -> Limits {
 }
 
 /// Returns the log that a snapshot needs, in thousandths of the last one, and the size up to which it needs none.
-pub(crate) fn snapshot_spacing(spec: &RunSpec, settings: &RunSettings) -> (u64, u64) {
+pub(crate) fn snapshot_spacing(spec: &RunSpec) -> (u64, u64) {
     match spec.limits.snapshot_log_permille {
         // Writing a large tree every few transactions would cost the square of its size.
-        0 => (Storage::default().snapshot_log_permille, number(settings.small_snapshot, SMALL_SNAPSHOT_BYTES)),
+        0 => (Storage::default().snapshot_log_permille, number(spec.settings.small_snapshot, SMALL_SNAPSHOT_BYTES)),
         // Nearly every simulated snapshot is below the server's default size.
-        permille => (permille, number(settings.small_snapshot, 0)),
+        permille => (permille, number(spec.settings.small_snapshot, 0)),
     }
 }
 
-fn storage(spec: &RunSpec, settings: &RunSettings) -> Storage {
-    let (l, (snapshot_log_permille, small_snapshot)) = (&spec.limits, snapshot_spacing(spec, settings));
+fn storage(spec: &RunSpec) -> Storage {
+    let (l, (snapshot_log_permille, small_snapshot)) = (&spec.limits, snapshot_spacing(spec));
     Storage {
         snap_count: snap_count(spec),
         snapshot_log_permille,
         small_snapshot,
         snapshot_pace: l.snapshot_pace,
-        snap_size_bytes: number(settings.snap_size, Storage::default().snap_size_bytes),
+        snap_size_bytes: number(spec.settings.snap_size, Storage::default().snap_size_bytes),
         // Limit preallocation, so that a thousand simulated disks fit in memory.
         prealloc_bytes: if spec.servers() > 100 { l.prealloc.min(2 << 10) } else { l.prealloc },
         // Without it, a server loses acknowledged writes by definition.
@@ -198,7 +200,7 @@ fn storage(spec: &RunSpec, settings: &RunSettings) -> Storage {
         trust_empty: !spec.topology.initial.is_empty(),
         // Without it, a server with an empty disk only exits, until an operator creates a file.
         autocreate: true,
-        compression: match settings.compression {
+        compression: match spec.settings.compression {
             Some(1) => Compression::Gzip,
             Some(2) => Compression::Snappy,
             _ => Compression::None,
@@ -206,12 +208,13 @@ fn storage(spec: &RunSpec, settings: &RunSettings) -> Storage {
         observer_sync: !spec.topology.forgetful_observers,
         snapshot_size_factor_permille: l.diff_log_permille,
         chunk_bytes: l.chunk,
-        file_check_interval_ms: number(settings.file_check, Storage::default().file_check_interval_ms),
-        scrub_interval_ms: number(settings.scrub_interval, Storage::default().scrub_interval_ms),
+        file_check_interval_ms: number(spec.settings.file_check, Storage::default().file_check_interval_ms),
+        scrub_interval_ms: number(spec.settings.scrub_interval, Storage::default().scrub_interval_ms),
     }
 }
 
-fn features(spec: &RunSpec, settings: &RunSettings, switches: Features) -> Features {
+fn features(spec: &RunSpec, switches: Features) -> Features {
+    let settings = &spec.settings;
     let top = &spec.topology;
     Features {
         keeper_dialect: settings.keeper_dialect.unwrap_or(true),
@@ -234,7 +237,7 @@ fn features(spec: &RunSpec, settings: &RunSettings, switches: Features) -> Featu
         } else {
             switches.four_letter_words
         },
-        auth: auth(spec, settings),
+        auth: auth(spec),
         reconfig: top.reconfig,
         lone_voter: switches.lone_voter || settings.lone_voter.unwrap_or(false),
         keeper_writes: top.keeper_writes,
@@ -245,7 +248,8 @@ fn features(spec: &RunSpec, settings: &RunSettings, switches: Features) -> Featu
     }
 }
 
-fn auth(spec: &RunSpec, settings: &RunSettings) -> Auth {
+fn auth(spec: &RunSpec) -> Auth {
+    let settings = &spec.settings;
     let top = &spec.topology;
     let scheme = if top.sasl { "sasl" } else { "digest" };
     let named = settings.digest_algorithm.and_then(|index| DigestAlgorithm::names().nth(index as usize));
@@ -269,9 +273,9 @@ fn auth(spec: &RunSpec, settings: &RunSettings) -> Auth {
     }
 }
 
-fn configured_leader_timeout_ms(spec: &RunSpec, settings: &RunSettings) -> Millis {
+fn configured_leader_timeout_ms(spec: &RunSpec) -> Millis {
     let has_failover = spec.limits.failover_hold_ms > 0;
-    if has_failover { number(settings.leader_timeout, Timing::default().leader_timeout_ms) } else { 0 }
+    if has_failover { number(spec.settings.leader_timeout, Timing::default().leader_timeout_ms) } else { 0 }
 }
 
 /// Applies the settings that a rolling restart changes.
@@ -285,13 +289,13 @@ pub(crate) fn change_at_restart(settings: &RunSettings, cfg: &mut PeerConfig) {
 }
 
 /// Returns the shortest time in ms after which a silent leader is replaced, if every server has fast detection.
-pub(crate) fn leader_timeout_ms(spec: &RunSpec, settings: &RunSettings) -> Option<Millis> {
-    Some(configured_leader_timeout_ms(spec, settings)).filter(|ms| *ms > 0 && spec.topology.zookeeper.is_empty())
+pub(crate) fn leader_timeout_ms(spec: &RunSpec) -> Option<Millis> {
+    Some(configured_leader_timeout_ms(spec)).filter(|ms| *ms > 0 && spec.topology.zookeeper.is_empty())
 }
 
 /// Returns whether a server with seamless failover must close the connections that lack confirmed contact.
-pub(crate) fn requires_contact(spec: &RunSpec, settings: &RunSettings) -> bool {
-    leader_timeout_ms(spec, settings).is_some()
+pub(crate) fn requires_contact(spec: &RunSpec) -> bool {
+    leader_timeout_ms(spec).is_some()
 }
 
 /// Makes a server manage its own membership among `all` servers, by a size that the world tells it.
@@ -411,11 +415,9 @@ mod tests {
         for text in [
             r#"{"schema": "quorate-scenario/1", "name": "plain", "expect": {"verdict": "pass"}}"#,
             r#"{"schema": "quorate-scenario/2"}"#,
-            r#"{"schema": "quorate-scenario/2", "generator": 3}"#,
         ] {
             let spec = Scenario::parse("plain.json", text).expect("a valid scenario").spec;
-            let settings = RunSettings::of(&spec);
-            let mut config = peer_config(&spec, &settings, &ensemble(&spec), 0, 0, 0, Features::default());
+            let mut config = peer_config(&spec, &ensemble(&spec), 0, 0, 0, Features::default());
             config.timing.failover_hold_ms = spec.limits.failover_hold_ms;
             let mut fields = differing("", &json!(config), &json!(PeerConfig::default()));
             fields.retain(|field| !DIFFERENCES.iter().flat_map(|group| group.split(' ')).any(|known| known == field));

@@ -110,7 +110,7 @@ impl World<'_> {
         // The application need not write, so no write can be expected after healing.
         self.work.writes_permille = 0;
         self.application.paused = vec![false; self.clients.len()];
-        self.application.servers = crate::spec::workload::settings(&self.settings);
+        self.application.servers = crate::spec::workload::settings(&self.spec.settings);
         self.prepare();
     }
 

@@ -2,7 +2,7 @@
 //!
 //! Like a real client, it pings after a third of its session timeout and abandons a silent server after two thirds. It
 //! carries its session, last seen zxid and watches to the next server, and starts a new session when the old one has
-//! expired. From generator 2 on, it restarts its xids on each connection, as kazoo does, and gives up a session that
+//! expired. It restarts its xids on each connection, as kazoo does, and gives up a session that
 //! has been disconnected for its timeout, as Curator does. In production, its timing is that of the Java client.
 
 mod conduct;
@@ -32,7 +32,7 @@ use crate::check::fact::Origin;
 use crate::check::observe::Obs;
 use crate::model::Settings;
 use crate::spec::workload::{Announced, Create, Kind, Op, OpGenerator, credentials, settings};
-use crate::spec::{At, ExplicitOp, Generation, RunSettings, RunSpec};
+use crate::spec::{At, ExplicitOp, RunSpec};
 use crate::world::journal::Journal;
 use crate::world::network::{ConnId, address_of};
 use conduct::Conduct;
@@ -228,7 +228,6 @@ struct ClientBehaviour {
     address: String,
     /// Whether the client sometimes misbehaves ([`crate::spec::Faults::client_quirks`]).
     quirks: bool,
-    generation: &'static Generation,
     /// The settings of the servers.
     servers: Settings,
     /// The random stream for all other behaviour choices.
@@ -270,7 +269,8 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    pub(crate) fn new(spec: &RunSpec, run: &RunSettings, number: usize) -> Self {
+    pub(crate) fn new(spec: &RunSpec, number: usize) -> Self {
+        let run = &spec.settings;
         let mut stream = Stream::new(spec.seed, Purpose::Client, number as u64);
         let g = &spec.workload.generate;
         let [low, high] = spec.timing.session_ms;
@@ -286,7 +286,7 @@ impl Client {
         let takes_read_only = takes_read_only.or(wide_xids.then_some(false));
         let least_pipeline = if is_among(spec.topology.greedy_clients) { GREEDY_PIPELINE } else { 1 };
         let host = (spec.servers() + number) as u32;
-        let (worker, workers) = run.worker(spec, number);
+        let (worker, workers) = spec.worker(number);
         let gap = 1_000_000 * workers.max(1) as u64 / u64::from(g.rate.max(1));
         let start = if run.is_production() { timing::PRODUCTION_START_US } else { 0 };
         let state = State::Down(start + stream.below(50_000));
@@ -316,12 +316,11 @@ impl Client {
             auth_required: spec.topology.enforced_auth,
             uses_sasl: spec.topology.sasl,
             forges_tokens: spec.topology.forged_tokens,
-            guesses: login::guesses(spec, run, number),
+            guesses: login::guesses(spec, number),
             keeper,
             wide_xids,
             address: address_of(host, 0).to_string(),
             quirks: spec.faults.client_quirks,
-            generation: run.generation,
             servers: settings(run),
             rng,
         };
@@ -336,7 +335,7 @@ impl Client {
             behaviour,
             next_xid: if wide_xids { first_wide_xid(spec.seed, number) } else { 0 },
             abandoned_xid: FIRST_ABANDONED_XID,
-            chooser: OpGenerator::new(spec, run, number),
+            chooser: OpGenerator::new(spec, number),
             stream,
             turn: 0,
             planned: NEVER,

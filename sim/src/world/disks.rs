@@ -33,18 +33,14 @@ impl World<'_> {
             return;
         };
         // ZooKeeper syncs no directory, and has no files beside `version-2`.
-        let is_zookeeper = self.settings.is_production() && self.mixed.zookeepers.contains(&n);
+        let is_zookeeper = self.spec.settings.is_production() && self.mixed.zookeepers.contains(&n);
         let dist = match op {
             DiskOp::Fsync(file) if !is_zookeeper || file.dir != Dir::Side => &spec.fsync,
             DiskOp::FsyncDir(_) if !is_zookeeper => &spec.fsync,
             _ => &spec.write,
         };
         let slow = node.active_faults.slow_disk;
-        let latency = if SimDisk::is_untimed(op) && !self.settings.generation.times_all_disk_operations {
-            0
-        } else {
-            node.disk_stream.draw(dist)
-        };
+        let latency = node.disk_stream.draw(dist);
         let latency = latency.saturating_mul(slow.map_or(1, |s| s.value));
         let due = self.now.saturating_add(latency).min(NEVER - 1);
         node.lanes[lane].due = Some(due);
@@ -75,18 +71,16 @@ impl World<'_> {
         }
         let Some((op_id, op)) = node.lanes[lane].ops.pop_front() else { return };
         let began = node.lanes[lane].began;
-        let (effect, timed) =
-            (Effect::of_disk(&op), !SimDisk::is_untimed(&op) || self.settings.generation.times_all_disk_operations);
-        if timed && self.effect(n, effect, When::Before) {
+        let effect = Effect::of_disk(&op);
+        if self.effect(n, effect, When::Before) {
             return;
         }
         // Purging also syncs directories, on the bulk lane, but no acknowledgement depends on that. During a repair, a
         // failed write is repeated in a new file.
         let log = lane == 0 && SimDisk::is_log_path(&op) && !self.nodes[n].is_repairing();
-        let failure = if timed { self.disk_failure(n, (effect, log), &op) } else { None };
+        let failure = self.disk_failure(n, (effect, log), &op);
         let node = &mut self.nodes[n];
-        let result =
-            if timed { failure.map_or_else(|| node.disk.execute(&op), Err) } else { node.disk.execute_untimed(&op) };
+        let result = failure.map_or_else(|| node.disk.execute(&op), Err);
         for by in std::mem::take(&mut node.disk.faults_hit) {
             self.faults.mark_effective(by);
         }
@@ -104,7 +98,7 @@ impl World<'_> {
         if let Some(reporter) = &mut self.journal.reporter {
             reporter.disk(self.now, began, n, &op, result.as_ref().err());
         }
-        if (result.is_ok() && self.tear(n, &op)) || (timed && self.effect(n, effect, When::After)) {
+        if (result.is_ok() && self.tear(n, &op)) || self.effect(n, effect, When::After) {
             return;
         }
         self.begin_disk(n, lane);

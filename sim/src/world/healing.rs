@@ -25,19 +25,12 @@ const RESTART_PERMILLE: u64 = 300;
 const ELECTION_TICKS: i64 = 50;
 /// The number of ticks allowed for syncing the learners.
 const SYNC_TICKS: i64 = 30;
+/// The number of operations with which a workload without an end shows that the healed ensemble serves.
+const OPERATIONS_AFTER_HEALING: u64 = 6;
+/// The number of ticks without a commit after which a run outside the fault model ends.
+const STUCK_TICKS: i64 = 30;
 /// The longest round trip, in ticks, at which no timeout expires without a fault.
 pub(crate) const SLOWEST_ROUND_TRIP_TICKS: u64 = 3;
-
-/// How far an ensemble has recovered.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Stage {
-    /// A leader is established.
-    Election,
-    /// The learners have synchronised.
-    Sync,
-    /// The clients are served.
-    Service,
-}
 
 /// The state of the liveness phase.
 #[derive(Debug, Default)]
@@ -142,7 +135,7 @@ impl World<'_> {
         }
         let load = &self.spec.workload.generate;
         if load.ops == Generate::UNTIL_HEALED {
-            self.work.left = self.work.left.min(self.settings.generation.operations_after_healing);
+            self.work.left = self.work.left.min(OPERATIONS_AFTER_HEALING);
         }
         for n in 0..self.nodes.len() {
             self.restore_address(n);
@@ -290,17 +283,12 @@ impl World<'_> {
         self.spec.checks.liveness && (!self.relaxations.outside_fault_model || are_checked())
     }
 
-    /// Returns the time that a healed quorum may take to reach `stage`. It does not depend on initLimit, which limits
+    /// Returns the time that a healed quorum may take to recover. It does not depend on initLimit, which limits
     /// how long one learner may take for a large snapshot; a healthy majority does not wait for such a learner.
-    pub(crate) fn recovery_time(&self, stage: Stage) -> Micros {
+    pub(crate) fn recovery_time(&self) -> Micros {
         // A follower detects a silent leader after syncLimit, and may then elect a second server that is also silent.
         let silence = 2 * self.spec.timing.sync_limit;
-        self.ticks(match (self.settings.generation.has_early_deadlines, stage) {
-            // These runs keep the times at which they get extra recovery, and so their digests.
-            (true, Stage::Election) => ELECTION_TICKS + silence,
-            (true, Stage::Sync) => ELECTION_TICKS + SYNC_TICKS + 2 * silence,
-            _ => ELECTION_TICKS + SYNC_TICKS + 3 * silence,
-        })
+        self.ticks(ELECTION_TICKS + SYNC_TICKS + 3 * silence)
     }
 
     /// Returns whether a leader or an observer master is reading its disk for a learner, which may take long.
@@ -317,7 +305,7 @@ impl World<'_> {
             return self.obey(self.ruling(false));
         }
         let wanted = self.counters.commits < self.spec.workload.generate.min_commits && self.work.writes_permille > 0;
-        if self.work.left == 0 && wanted && self.settings.worker(self.spec, 0).1 > 0 {
+        if self.work.left == 0 && wanted && self.spec.worker(0).1 > 0 {
             self.work.left += 16;
             self.work.refilled = (self.now, (self.now / 1000) as i64 / self.spec.timing.tick_ms.max(1));
             (0..self.clients.len()).for_each(|c| self.schedule_client(c));
@@ -336,7 +324,7 @@ impl World<'_> {
         }
         if !self.must_recover() {
             // Outside the fault model, the ensemble may never commit again.
-            let timeout = self.ticks(self.settings.generation.stuck_ticks);
+            let timeout = self.ticks(STUCK_TICKS);
             let stuck = self.relaxations.outside_fault_model && self.now > self.progress.last_commit_at + timeout;
             let is_over = !working || stuck || self.operators.disaster.has_begun();
             if is_over && !(self.relaxations.outside_fault_model && self.recover_from_disaster()) {

@@ -48,8 +48,7 @@ impl World<'_> {
         let switches = self.nodes[n].features.clone();
         let digests = switches.tree_digest;
         let members = self.nodes[n].members.clone().unwrap_or_else(|| self.ensemble.clone());
-        let cfg =
-            setup::peer_config(self.spec, &self.settings, &members, n, self.nodes[n].identity, incarnation, switches);
+        let cfg = setup::peer_config(self.spec, &members, n, self.nodes[n].identity, incarnation, switches);
         let cfg = match self.config_overrides.get(n) {
             Some(config_overrides) => {
                 let PeerConfig { storage, seed, trace, mutants, .. } = cfg;
@@ -68,11 +67,12 @@ impl World<'_> {
             cfg.ensemble = scaling.start(n, &self.ensemble);
         }
         if incarnation > 0 {
-            setup::change_at_restart(&self.settings, &mut cfg);
+            setup::change_at_restart(&self.spec.settings, &mut cfg);
         }
         // A twin that shared the transfer could not show what it costs.
-        cfg.features.transfers_on_slow_disk &= !(self.settings.is_production() && self.mixed.zookeepers.contains(&n));
-        if self.settings.joins(self.spec) {
+        cfg.features.transfers_on_slow_disk &=
+            !(self.spec.settings.is_production() && self.mixed.zookeepers.contains(&n));
+        if self.spec.joins() {
             setup::join(&self.ensemble, &mut cfg);
         }
         self.operators.site.iter().for_each(|site| site.configure(n, &self.ensemble, &mut cfg));

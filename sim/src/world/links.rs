@@ -144,7 +144,7 @@ impl World<'_> {
     /// Returns whether TCP must send a segment again. The kernel of a paused process still accepts it.
     fn is_lost(&self, from: u32, to: u32, port: Port) -> bool {
         let is_off = || self.nodes.get(to as usize).is_some_and(|node| !node.power);
-        self.settings.is_production() && (self.net.blocked_by(from, to, port).is_some() || is_off())
+        self.spec.settings.is_production() && (self.net.blocked_by(from, to, port).is_some() || is_off())
     }
 
     /// Returns whether a slow-receiver fault stops the host from reading entirely.
@@ -385,7 +385,7 @@ impl World<'_> {
     /// Closes a link of server `n`. As in `quorate-net`, a quorum connection that has timed out is reset.
     pub(super) fn close(&mut self, n: usize, link: LinkId, has_timed_out: bool) {
         let Some((id, side)) = self.nodes[n].find(link) else { return };
-        let may_reset = has_timed_out && self.settings.is_production() && !self.mixed.zookeepers.contains(&n);
+        let may_reset = has_timed_out && self.spec.settings.is_production() && !self.mixed.zookeepers.contains(&n);
         let resets = may_reset && self.net.peek(id).is_some_and(|conn| conn.port == Port::Quorum);
         self.hang_up(id, side, !resets);
         if resets {

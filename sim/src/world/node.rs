@@ -19,7 +19,7 @@ use crate::base::rng::{Purpose, Stream};
 use crate::base::time::Micros;
 use crate::disk::SimDisk;
 use crate::spec::effect::Effect;
-use crate::spec::{FaultKind, RunSettings, RunSpec, When};
+use crate::spec::{FaultKind, RunSpec, When};
 use crate::world::network::ConnId;
 use crate::world::process::{Machine, Process};
 
@@ -212,7 +212,8 @@ const fn number(port: Port) -> usize {
 }
 
 impl Node {
-    pub(crate) fn new(spec: &RunSpec, settings: &RunSettings, node: usize) -> Self {
+    pub(crate) fn new(spec: &RunSpec, node: usize) -> Self {
+        let settings = &spec.settings;
         let mut peer_stream = Stream::new(spec.seed, Purpose::Peer, node as u64);
         let mut disk = SimDisk::new(spec.disk.sector as usize);
         disk.hides_rot = settings.page_cache == Some(true);

@@ -13,7 +13,7 @@ use std::ops::Range;
 
 use super::World;
 use crate::base::time::Micros;
-use crate::spec::{RunSettings, RunSpec};
+use crate::spec::RunSpec;
 use crate::world::queue::SimEvent;
 
 /// The operators of a run. Those that only some runs have are optional.
@@ -29,13 +29,13 @@ pub(crate) struct Operators {
 }
 
 impl Operators {
-    pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Self {
+    pub(super) fn new(spec: &RunSpec) -> Self {
         Self {
             rescuer: rescue::Rescuer::default(),
-            scaling: scaling::Scaling::new(spec, settings),
-            orchestrator: join::Orchestrator::new(spec, settings),
-            site: procedures::Site::new(spec, settings),
-            fleet: mishaps::Fleet::new(spec, settings),
+            scaling: scaling::Scaling::new(spec),
+            orchestrator: join::Orchestrator::new(spec),
+            site: procedures::Site::new(spec),
+            fleet: mishaps::Fleet::new(spec),
             disaster: disaster::Disaster::default(),
             poller: polling::Poller::new(spec),
         }

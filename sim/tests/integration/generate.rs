@@ -1,17 +1,17 @@
-//! Tests of the current generator: what the first seeds cover, and that their runs are complete and can be saved.
+//! Tests of the generator: what the first seeds cover, and that their runs are complete and can be saved.
 
 use quorate_core::knob::Knob;
 use quorate_sim::RunSpec;
+use quorate_sim::check::trigger::TriggerKind;
 use quorate_sim::observe::RunKind;
 use quorate_sim::report::exercised::RULES;
-use quorate_sim::scenario::{Expect, Scenario};
+use quorate_sim::scenario::Scenario;
 use quorate_sim::spec::Budget;
-use quorate_sim::trigger::TriggerKind;
 
-use crate::support::{CAMPAIGN, Campaign, FIRST_SEEDS, generated};
+use crate::support::{CAMPAIGN, Campaign, FIRST_SEEDS};
 
 fn specs(count: u64) -> impl Iterator<Item = RunSpec> {
-    (0..count).map(generated)
+    (0..count).map(RunSpec::from_seed)
 }
 
 type Feature = (&'static str, fn(&RunSpec) -> bool);
@@ -27,7 +27,7 @@ const FEATURES: &[Feature] = &[
     ("observer masters", |s| s.topology.observer_masters),
     ("observers without a log", |s| s.topology.forgetful_observers),
     ("groups", |s| s.topology.groups.len() > 1),
-    ("weights", |s| (1..=s.servers()).any(|n| s.topology.weights.contains_key(&format!("s{n}")))),
+    ("weights", |s| !s.topology.weights.is_empty()),
     ("an impostor", |s| s.topology.impostor),
     ("optional logins between servers", |s| s.setting("quorum_server_requires") == Some(0)),
     ("enforced SASL", |s| s.topology.sasl && s.topology.enforced_auth),
@@ -77,43 +77,34 @@ fn most_runs_have_the_default_failover() {
 fn a_run_leaves_nothing_to_the_seed_and_can_be_saved() {
     for spec in specs(3000) {
         let (seed, timing) = (spec.seed, &spec.timing);
-        assert!(spec.generator() == 3 && !spec.faults.swarm && !spec.workload.generate.mix.is_empty(), "{seed}");
+        assert!(!spec.faults.swarm && !spec.workload.generate.mix.is_empty(), "{seed}");
         assert!(timing.snap_count > 0 && timing.window > 0 && timing.epoch_len > 0, "{seed}");
         // A knob would make it a convergence run.
         assert_eq!(spec.checks.service, spec.kind() == RunKind::Service, "{seed}");
-        let expect = Expect { verdict: "pass".into(), ..Expect::default() };
-        let saved = Scenario { name: "a".into(), note: String::new(), version: String::new(), binary: 0, spec, expect };
-        let read = Scenario::parse("a", &saved.to_json()).unwrap_or_else(|problem| panic!("{seed}: {problem}"));
-        assert_eq!(read.spec.topology.weights, saved.spec.topology.weights, "{seed}");
+        let saved = Scenario::new("a", spec);
+        let read = Scenario::parse("a", &saved.to_text()).unwrap_or_else(|problem| panic!("{seed}: {problem}"));
+        assert_eq!(read.spec.settings, saved.spec.settings, "{seed}");
         assert_eq!(read.to_text(), saved.to_text(), "{seed}");
     }
 }
 
-/// Returns a short run of three voters with named settings, whose first voter has a weight.
-fn weighted_run(give_weight: impl Fn(&mut RunSpec)) -> RunSpec {
-    let text = r#"{"schema": "quorate-scenario/2", "generator": 3, "duration": "1s", "knobs": ["needless-snap"],
-        "settings": {"min_notification": "50ms"}, "topology": {"groups": [["s1", "s2", "s3"]]}}"#;
-    let mut spec = Scenario::parse("a", text).unwrap_or_else(|problem| panic!("{problem}")).spec;
-    give_weight(&mut spec);
-    spec
-}
-
 #[test]
-fn a_program_can_change_the_settings_in_the_weights() {
-    let spec = weighted_run(|spec| {
-        spec.topology.weights.remove("needless-snap");
-        spec.topology.weights.insert("min_notification".into(), 7);
-    });
-    assert_eq!((spec.setting("needless-snap"), spec.setting("min_notification")), (None, Some(7)));
-    assert_eq!(weighted_run(|spec| spec.topology.weights = [("generator".into(), 1)].into()).generator(), 1);
+fn settings_are_reached_by_name_and_as_fields() {
+    let text =
+        r#"{"schema": "quorate-scenario/2", "knobs": ["needless-snap"], "settings": {"min_notification": "50ms"}}"#;
+    let mut spec = Scenario::parse("a", text).unwrap_or_else(|problem| panic!("{problem}")).spec;
+    assert_eq!((spec.setting("needless-snap"), spec.settings.min_notification), (Some(1), Some(50)));
+    assert_eq!(serde_json::from_value(serde_json::json!(spec)).ok().as_ref(), Some(&spec));
+    spec.set_setting("needless-snap", 0).expect("a knob");
+    spec.settings.skip_acl = Some(false);
+    assert_eq!((spec.setting("needless-snap"), spec.setting("skip_acl")), (None, Some(0)));
 }
 
 #[test]
 fn a_setting_must_be_known_and_in_range() {
     let mut spec = RunSpec::default();
     assert_eq!((spec.set_setting("path_depth", 4), spec.setting("path_depth")), (Ok(()), Some(4)));
-    for (name, value) in [("s1", 1), ("path_depth", -1), ("skip_acl", 2), ("needless-snap", 2), ("generator", 4)] {
+    for (name, value) in [("s1", 1), ("path_depth", -1), ("skip_acl", 2), ("needless-snap", 2), ("generator", 3)] {
         assert!(spec.set_setting(name, value).is_err(), "{name}");
     }
-    assert_eq!(spec.generator(), 1);
 }

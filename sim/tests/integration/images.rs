@@ -8,12 +8,10 @@ use quorate_core::peer::Peer;
 use quorate_sim::Options;
 use quorate_sim::check::Checks;
 
-use crate::support::generated;
-
 #[test]
 fn deserialised_server_behaves_identically() {
     for seed in 0..60 {
-        let mut spec = generated(seed);
+        let mut spec = quorate_sim::RunSpec::from_seed(seed);
         // An image leaves out what is only reported: the counters of metrics, and the threshold for slow requests.
         spec.checks.monitoring = false;
         spec.set_setting("slow_request", 0).expect("a setting");

@@ -2,13 +2,11 @@
 
 mod checks;
 mod disk;
-mod exhaust;
 mod generate;
 mod images;
 mod model;
 mod operations;
 mod report;
-mod schema;
 mod sessions;
 mod shrink;
 mod simulation;

@@ -7,7 +7,7 @@ use quorate_sim::scenario::Scenario;
 use crate::support::{CAMPAIGN, Campaign, swarm};
 
 /// A run in which the quorum is away for so long that clients open new sessions on a read-only server.
-const WITHOUT_QUORUM: &str = r#"{"schema": "quorate-scenario/2", "generator": 3, "topology": {"read_only": true},
+const WITHOUT_QUORUM: &str = r#"{"schema": "quorate-scenario/2", "topology": {"read_only": true},
     "faults": [{"at": "1s", "do": "kill", "node": "s2", "for": "8s"},
                {"at": "1s", "do": "kill", "node": "s3", "for": "8s"}]}"#;
 

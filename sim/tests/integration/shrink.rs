@@ -1,8 +1,8 @@
 //! Tests the results of shrinking. A predicate decides which candidates fail, so the candidates do not have to be run.
 
-use quorate_sim::freeze::freeze;
 use quorate_sim::observe::NoCheck;
-use quorate_sim::shrink::{Size, Trial, shrink};
+use quorate_sim::scenario::freeze::freeze;
+use quorate_sim::search::shrink::{Size, Trial, shrink};
 use quorate_sim::spec::{Dist, FaultKind};
 use quorate_sim::{Options, Outcome, RunSpec, Verdict, Violation, run};
 
@@ -18,7 +18,9 @@ struct FakeTrial<F> {
 impl<F: Fn(&RunSpec) -> bool> Trial for FakeTrial<F> {
     fn first(&mut self, candidates: &[RunSpec]) -> Option<(usize, Outcome)> {
         let at = candidates.iter().position(&self.fails)?;
-        Some((at, Outcome { faults: candidates[at].faults.explicit.clone(), ..self.outcome.clone() }))
+        let mut outcome = self.outcome.clone();
+        outcome.faults.clone_from(&candidates[at].faults.explicit);
+        Some((at, outcome))
     }
     fn is_over(&self) -> bool {
         false
@@ -100,11 +102,11 @@ fn shrinking_is_deterministic() {
 #[test]
 fn only_the_necessary_settings_and_knobs_remain() {
     let (mut spec, outcome) = failing(1);
-    let named = [("generator", 3), ("needless-snap", 1), ("early-step-down", 1), ("path_depth", 4), ("skip_acl", 1)];
+    let named = [("needless-snap", 1), ("early-step-down", 1), ("path_depth", 4), ("skip_acl", 1)];
     for (name, value) in named {
         spec.set_setting(name, value).expect("a setting");
     }
     let fails = |spec: &RunSpec| spec.setting("needless-snap").is_some() && spec.setting("path_depth").is_some();
     let (small, _) = shrink(&spec, &outcome, &mut FakeTrial { fails, outcome: outcome.clone(), sizes: Vec::new() });
-    assert_eq!(named.map(|(name, _)| small.setting(name)), [Some(3), Some(1), None, Some(4), None]);
+    assert_eq!(named.map(|(name, _)| small.setting(name)), [Some(1), None, Some(4), None]);
 }

@@ -19,7 +19,7 @@ const SESSION: Duration = Duration::from_secs(4);
 
 /// Returns a scenario with these further keys.
 fn file(keys: &str) -> Scenario {
-    Scenario::parse("test", &format!(r#"{{"schema": "quorate-scenario/2", "generator": 3, {keys}}}"#)).unwrap()
+    Scenario::parse("test", &format!(r#"{{"schema": "quorate-scenario/2", {keys}}}"#)).unwrap()
 }
 
 fn run(scenario: &Scenario, application: impl FnOnce(&mut Simulation<'_>) -> Result<(), Failure>) -> Report {

@@ -4,11 +4,10 @@
 
 use std::collections::BTreeSet;
 
-use quorate_sim::RunSpec;
-use quorate_sim::scenario::{INVARIANTS, Scenario};
-use quorate_sim::spec::{At, Faults};
+use quorate_sim::scenario::{INVARIANTS, Locator, Problem, Scenario};
+use quorate_sim::spec::{At, FaultKind};
 
-/// A valid scenario file. Each test case replaces one part of it.
+/// A valid file of schema 1, which passes through both the upgrade and the reader. Each case replaces one part of it.
 const FILE: &str = r#"{
  "schema": "quorate-scenario/1",
  "name": "a",
@@ -29,7 +28,7 @@ fn error_after_replacing(original: &str, replacement: &str) -> String {
     assert!(FILE.contains(original), "{original}");
     match Scenario::parse("x.json", &FILE.replacen(original, replacement, 1)) {
         Ok(_) => format!("{replacement} was accepted"),
-        Err(problem) => problem.to_string(),
+        Err(problem) => problem.to_string().replace(" (in the terms of schema 2)", ""),
     }
 }
 
@@ -41,22 +40,18 @@ fn the_file_itself_is_valid() {
 /// The test cases: the text to replace, its replacement and the expected message. A message that ends in `…` is matched
 /// as a prefix.
 const CASES: &[(&str, &str, &str)] = &[
-    (r#""seed""#, r#""sed""#, r#"x.json:4:6: sed: unknown field `sed`, expected one of `schema…"#),
-    (
-        r#""voters": 3"#,
-        r#""votes": 3"#,
-        r#"x.json:6:24: topology.votes: unknown field `votes`, expected one of `voters`, `observers`, `clients`, `attachable`, `read_only`, `local_sessions`, `local_forever`, `enforce_quota`, `plain_types`, `super_digest`, `enforced_auth`, `sasl`, `quorum_logins`, `impostor`, `forgetful_observers`, `observer_masters`, `reconfig`, `next_files`, `groups`, `weights`, `initial`"#,
-    ),
+    (r#""seed""#, r#""sed""#, r#"x.json:4:9: sed: unknown field `sed`, expected one of…"#),
+    (r#""voters": 3"#, r#""votes": 3"#, r#"x.json:6:24: topology.votes: unknown field `votes`, expected one of…"#),
     (
         r#""voters": 3"#,
         r#""voters": "three""#,
-        r#"x.json:6:31: topology.voters: invalid type: string "three", expected u32"#,
+        r#"x.json:6:25: topology.voters: invalid type: string "three", expected u32"#,
     ),
-    (r#""voters": 3"#, r#""voters": -3"#, r#"x.json:6:26: topology.voters: invalid value: integer `-3`, expected u32"#),
+    (r#""voters": 3"#, r#""voters": -3"#, r#"x.json:6:25: topology.voters: invalid value: integer `-3`, expected u32"#),
     (
         r#""voters": 3"#,
         r#""voters": 3, "groups": ["s1,s2,s3", ""]"#,
-        r#"x.json:6:51: topology.groups[1]: a group must have at least one member"#,
+        r#"x.json:6:51: topology.groups[1]: the list is empty; name at least one"#,
     ),
     (
         r#""voters": 3"#,
@@ -71,7 +66,7 @@ const CASES: &[(&str, &str, &str)] = &[
     (
         r#""voters": 3"#,
         r#""voters": 3, "groups": ["s1,s2,s3", "s4"]"#,
-        r#"x.json:6:51: topology.groups[1]: unknown voter "s4"; the voters are s1 to s3"#,
+        r#"x.json:6:51: topology.groups[1]: there is no "s4": the last server is s3; raise topology.servers"#,
     ),
     (
         r#""voters": 3"#,
@@ -81,28 +76,32 @@ const CASES: &[(&str, &str, &str)] = &[
     (
         r#""voters": 3"#,
         r#""voters": 3, "groups": ["s1,s2,s3"], "weights": {"s4": 1}"#,
-        r#"x.json:6:70: topology.weights.s4: unknown voter "s4"; the voters are s1 to s3"#,
+        r#"x.json:6:70: topology.weights.s4: there is no "s4": the last server is s3; raise topology.servers"#,
     ),
     (
         r#""voters": 3"#,
         r#""voters": 3, "groups": ["s1,s2,s3"], "weights": {"s1": 1001}"#,
-        r#"x.json:6:70: topology.weights.s1: 1001 is too large; the maximum is 1000"#,
+        r#"x.json:6:70: topology.weights.s1: expected a whole number from 0 to 1000, but found 1001"#,
     ),
     (
         r#""voters": 3"#,
         r#""voters": 3, "weights": {"s1": 2}"#,
         r#"x.json:6:46: topology.weights.s1: weights require topology.groups"#,
     ),
-    (r#""voters": 3"#, r#""voters": 0"#, r#"x.json:6:25: topology.voters: at least one voter is required"#),
+    (
+        r#""voters": 3"#,
+        r#""voters": 0"#,
+        r#"x.json:6:25: topology.servers: expected a whole number from 1 to 10000, but found 0"#,
+    ),
     (
         r#""seed": "0x7""#,
         r#""seed": "0xzz""#,
-        r#"x.json:4:15: seed: "0xzz" is not a 64-bit number; write it like 7 or "0x7""#,
+        r#"x.json:4:10: seed: "0xzz" is not a 64-bit number; write it like 7 or "0x7""#,
     ),
     (
         r#""seed": "0x7""#,
         r#""seed": 7.5"#,
-        r#"x.json:4:12: seed: invalid type: floating point `7.5`, expected a 64-bit number, or a hexadecimal string starting with 0x"#,
+        r#"x.json:4:10: seed: invalid type: floating point `7.5`, expected a 64-bit number, or a hexadecimal string starting with 0x"#,
     ),
     (
         r#"scenario/1"#,
@@ -112,161 +111,130 @@ const CASES: &[(&str, &str, &str)] = &[
     (
         r#""schema": "quorate-scenario/1","#,
         "",
-        r#"x.json:1:1: schema: required field is missing; set it to "quorate-scenario/2", or to "quorate-scenario/1" for the older format"#,
+        r#"x.json:1:1: schema: required field is missing; set it to "quorate-scenario/2""#,
     ),
-    (r#""tick": 3"#, r#""tick": -3"#, r#"x.json:9:19: faults.explicit[0].at: tick -3 is before the start of the run"#),
+    (r#""tick": 3"#, r#""tick": -3"#, r#"x.json:9:19: faults[0].at: "-3 ticks" is too small; the minimum is 0s"#),
     (
         r#""tick": 3"#,
         r#""tick": 1000"#,
-        r#"x.json:9:19: faults.explicit[0].at: tick 1000 is not before the end of the run (timing.max_ticks is 1000)"#,
+        r#"x.json:9:19: faults[0].at: 100s is after the end of the scenario at 20s; raise "duration""#,
     ),
     (
         r#""tick": 3"#,
         r#""tock": 3"#,
-        r#"x.json:9:28: faults.explicit[0].at.tock: unknown key in a time; use one of {"tick": N}, {"ms": N}, {"us": N}, {"node": "s1", "effect": "fsync", "n": N, "when": "before" or "after"}, {"after": ID, "ticks": N}"#,
+        r#"x.json:9:28: faults.explicit[0].at.tock: expected a time such as {"tick": 3} or {"us": 500}"#,
     ),
     (
         r#""tick": 3"#,
         r#""tick": 3, "us": 4"#,
-        r#"x.json:9:37: faults.explicit[0].at.us: a time with "tick" cannot also have "us""#,
-    ),
-    (
-        r#""tick": 3"#,
-        r#""tick": "3""#,
-        r#"x.json:9:28: faults.explicit[0].at.tick: invalid value "3"; expected an integer"#,
-    ),
-    (
-        r#"{"tick": 3}"#,
-        "7",
-        r#"x.json:9:19: faults.explicit[0].at: invalid time 7; use one of {"tick": N}, {"ms": N}, {"us": N}, {"node": "s1", "effect": "fsync", "n": N, "when": "before" or "after"}, {"after": ID, "ticks": N}"#,
-    ),
-    (
-        r#"{"tick": 3}"#,
-        "{}",
-        r#"x.json:9:19: faults.explicit[0].at: incomplete time; use one of {"tick": N}, {"ms": N}, {"us": N}, {"node": "s1", "effect": "fsync", "n": N, "when": "before" or "after"}, {"after": ID, "ticks": N}"#,
-    ),
-    (
-        r#""tick": 3"#,
-        r#""node": "s1", "effect": "fsync""#,
-        r#"x.json:9:19: faults.explicit[0].at: a time with "node" also requires "n""#,
+        r#"x.json:9:37: faults.explicit[0].at.us: expected a time such as {"tick": 3} or {"us": 500}"#,
     ),
     (
         r#""tick": 3"#,
         r#""node": "s4", "effect": "fsync", "n": 1"#,
-        r#"x.json:9:19: faults.explicit[0].at: unknown server "s4"; the servers are s1 to s3"#,
+        r#"x.json:9:28: faults[0].at.node: there is no "s4": the last server is s3; raise topology.servers"#,
     ),
     (
         r#""tick": 3"#,
         r#""node": "s1", "effect": "fsync", "n": 0"#,
-        r#"x.json:9:19: faults.explicit[0].at: `n` must be at least 1, because effects are counted from 1"#,
+        r#"x.json:9:58: faults[0].at.n: expected a whole number from 1 to 9223372036854775807, but found 0"#,
     ),
     (
         r#""tick": 3"#,
         r#""node": "s1", "effect": "sneeze", "n": 1"#,
-        r#"x.json:9:19: faults.explicit[0].at: unknown effect "sneeze"; expected one of any, listen, connect, send,…"#,
-    ),
-    (
-        r#""tick": 3"#,
-        r#""node": "s1", "effect": "fsync", "n": 1, "when": "later""#,
-        r#"x.json:9:69: faults.explicit[0].at.when: invalid value "later"; expected "before" or "after""#,
+        r#"x.json:9:44: faults[0].at.effect: unknown effect "sneeze"; expected one of…"#,
     ),
     (
         r#""us": 5"#,
         r#""node": "s9", "effect": "fsync", "n": 1"#,
-        r#"x.json:12:23: workload.explicit[0].at: unknown server "s9"; the servers are s1 to s3"#,
+        r#"x.json:12:32: operations[0].at.node: there is no "s9": the last server is s3; raise topology.servers"#,
     ),
     (
         r#""us": 5"#,
         r#""us": 100000000"#,
-        r#"x.json:12:23: workload.explicit[0].at: 100000000 us is not before the end of the run; use an earlier time or raise timing.max_ticks"#,
-    ),
-    (
-        r#""us": 5"#,
-        r#""us": -5"#,
-        r#"x.json:12:30: workload.explicit[0].at.us: invalid value -5; expected a non-negative integer (a negative time is in the past)"#,
+        r#"x.json:12:23: operations[0].at: 100s is not before the end of the run at 100s; raise timing.max_duration"#,
     ),
     (
         r#""op": "set""#,
         r#""op": "get", "data": "x""#,
-        r#"x.json:12:55: workload.explicit[0].data: not valid for operation "get", which takes `path`"#,
+        r#"x.json:12:55: workload.explicit[0].data: the operation "get" does not take this key"#,
     ),
     (
         r#""op": "set", "path": "/a""#,
         r#""op": "nap", "version": 3"#,
-        r#"x.json:12:58: workload.explicit[0].version: not valid for operation "nap", which takes no arguments"#,
-    ),
-    (
-        r#""after": 1, "ticks": 1"#,
-        r#""node": "s1""#,
-        r#"x.json:10:19: faults.explicit[1].at: a time with "node" also requires "effect""#,
+        r#"x.json:12:58: workload.explicit[0].version: the operation "nap" does not take this key"#,
     ),
     (
         r#""after": 1"#,
         r#""after": 3"#,
-        r#"x.json:10:19: faults.explicit[1].at: `after` must be the id of another fault, not 3; there are faults with the ids 1"#,
+        r#"x.json:10:19: faults[1].at: no fault has the id 3; add "id": 3 to the fault that this step follows"#,
     ),
     (
         r#""after": 1"#,
         r#""after": 2"#,
-        r#"x.json:10:19: faults.explicit[1].at: `after` must be the id of another fault, not 2; there are faults with the ids 1"#,
+        r#"x.json:10:19: faults[1].at: this step waits for faults that wait for each other"#,
     ),
     (
         r#""tick": 3"#,
         r#""after": 2, "ticks": 1"#,
-        r#"x.json:9:19: faults.explicit[0].at: these faults wait for each other and would never be injected: 1 after 2 after 1"#,
+        r#"x.json:9:19: faults[0].at: this step waits for faults that wait for each other"#,
     ),
     (
         r#""after": 1, "ticks": 1"#,
         r#""after": 1, "ticks": -1"#,
-        r#"x.json:10:19: faults.explicit[1].at: `ticks` must not be negative, but is -1"#,
+        r#"x.json:10:19: faults[1].at.delay: "-100ms" is too small; the minimum is 0s"#,
     ),
     (
         r#""node": "s1", "hold"#,
         r#""node": "s4", "hold"#,
-        r#"x.json:9:54: faults.explicit[0].node: unknown server "s4"; the servers are s1 to s3"#,
+        r#"x.json:9:54: faults[0].node: there is no "s4": the last server is s3; raise topology.servers"#,
     ),
-    (r#""node": "s1", "hold"#, r#""hold"#, r#"x.json:9:3: faults.explicit[0]: a kill fault requires `node`"#),
+    (r#""node": "s1", "hold"#, r#""hold"#, r#"x.json:9:3: faults.explicit[0]: `node` is missing"#),
     (
         r#""do": "kill", "node": "s1", "hold"#,
         r#""do": "clone", "node": "s1", "to": "s1", "hold"#,
-        r#"x.json:9:3: faults.explicit[0]: a clone fault requires `to`: another server, whose id this machine takes"#,
+        r#"x.json:9:67: faults[0].to: "s1" is on both sides; name another host"#,
     ),
     (
         r#""from": "s1""#,
         r#""from": "s9""#,
-        r#"x.json:10:72: faults.explicit[1].from: unknown host "s9"; expected s1 to s3, c1 to c1, or *"#,
+        r#"x.json:10:72: faults[1].from: there is no "s9": the last server is s3; raise topology.servers"#,
     ),
     (
         r#""to": "s2,c1""#,
         r#""to": "s2,c2""#,
-        r#"x.json:10:84: faults.explicit[1].to: unknown host "c2"; expected s1 to s3, c1 to c1, or *"#,
+        r#"x.json:10:84: faults[1].to[1]: there is no "c2": topology.clients is 1; raise it"#,
     ),
     (
         r#""hold_ms": 100"#,
         r#""hold_ms": -100"#,
-        r#"x.json:9:71: faults.explicit[0].hold_ms: the duration must not be negative"#,
+        r#"x.json:9:3: faults[0].for: "-100ms" is too small; the minimum is 0s"#,
     ),
     (
         r#""do": "kill""#,
         r#""do": "krill""#,
-        r#"x.json:9:44: faults.explicit[0].do: unknown variant `krill`, expected one of `power…"#,
+        r#"x.json:9:38: faults.explicit[0].do: unknown variant `krill`, expected one of…"#,
     ),
-    (r#""id": 2"#, r#""id": 1"#, r#"x.json:10:10: faults.explicit[1].id: duplicate fault id 1"#),
-    (r#""id": 2"#, r#""id": 2, "id": 3"#, r#"x.json:10:13: faults.explicit[1].id: duplicate key"#),
+    (r#""id": 2"#, r#""id": 1"#, r#"x.json:10:10: faults[1].id: an earlier fault has the id 1 too"#),
+    (
+        r#""id": 2"#,
+        r#""id": 2, "id": 3"#,
+        r#"x.json:10:13: faults.explicit[1].id: duplicate key; remove one, or merge their values"#,
+    ),
     (
         r#""mix": {"set": 1}"#,
         r#""mix": {"set": 1, "set": 2}"#,
-        r#"x.json:11:46: workload.generate.mix.set: duplicate key"#,
+        r#"x.json:11:46: workload.generate.mix.set: duplicate key; remove one, or merge their values"#,
     ),
     (
         r#""mix": {"set": 1}"#,
         r#""mix": {"sit": 1}"#,
-        r#"x.json:11:43: workload.generate.mix.sit: unknown operation "sit"; expected one of set,…"#,
+        r#"x.json:11:43: workload.mix.sit: unknown operation "sit"; did you mean "set"?"#,
     ),
     (
         r#""client": 1"#,
         r#""client": 2"#,
-        r#"x.json:12:14: workload.explicit[0].client: unknown client; the clients are 1 to 1"#,
+        r#"x.json:12:14: operations[0].client: there is no "c2": topology.clients is 1; raise it"#,
     ),
     (
         r#""op": "set""#,
@@ -292,22 +260,22 @@ const CASES: &[(&str, &str, &str)] = &[
     (
         r#""acc": 1"#,
         r#""acc": 1, "left_by": "etcd""#,
-        r#"x.json:6:103: topology.initial.s1.left_by: unknown variant `etcd`, expected `java` or `java-3.5`"#,
+        r#"x.json:6:98: topology.initial.s1.left_by: unknown variant `etcd`, expected `java` or `java-3.5`"#,
     ),
     (
         r#""acc": 1"#,
         r#""acc": 0"#,
-        r#"x.json:6:84: topology.initial.s1.acc: acceptedEpoch must be at least currentEpoch and at least the epoch of the newest entry"#,
+        r#"x.json:6:60: topology.initial.s1.accepted_epoch: acceptedEpoch must be at least currentEpoch and at least the epoch of the newest entry"#,
     ),
     (
         r#""build": {}"#,
         r#""build": {"mutant": "K99"}"#,
-        r#"x.json:5:22: build.mutant: unknown planted bug "K99"; expected one of B01…"#,
+        r#"x.json:5:22: build.mutant: unknown planted bug "K99"; did you mean "K09"?"#,
     ),
     (
         r#""K01": ["#,
         r#""K99": ["#,
-        r#"x.json:13:51: expect.mutants.K99: unknown planted bug "K99"; expected one of B01…"#,
+        r#"x.json:13:51: expect.mutants.K99: unknown planted bug "K99"; did you mean "K09"?"#,
     ),
     (
         r#"["Z13"]"#,
@@ -322,19 +290,22 @@ const CASES: &[(&str, &str, &str)] = &[
     (
         r#""pass""#,
         r#""good""#,
-        r#"x.json:13:24: expect.verdict: unknown verdict "good"; expected one of pass, violation, liveness-failure, excused, panic"#,
+        r#"x.json:13:24: expect.verdict: unknown verdict "good"; expected one of pass, violation, liveness-failure, inconclusive, panic"#,
     ),
-    (r#"{"verdict": "pass", "mutants": {"K01": ["Z13"]}}"#, "", r#"x.json:14:1: expect: expected value"#),
-    (r#""mutants": {"K01": ["Z13"]}}"#, "", r#"x.json:14:1: expect.verdict: trailing comma"#),
     (
         r#"{"verdict": "pass", "mutants": {"K01": ["Z13"]}}"#,
-        "{}",
-        r#"x.json:13:12: expect.verdict: unknown verdict ""; expected one of pass,…"#,
+        "",
+        r#"x.json:14:1: expect: expected value; the file must be JSON, with or without comments"#,
+    ),
+    (
+        r#""mutants": {"K01": ["Z13"]}}"#,
+        "",
+        r#"x.json:14:1: expect.verdict: EOF while parsing an object; a closing bracket or quote is missing"#,
     ),
     (
         r#""topology": {"voters": 3,"#,
         r#""topology": {"voters": 4294967295, "observers": 1,"#,
-        r#"x.json:6:25: topology.voters: 4294967295 is too large; the maximum is 10000"#,
+        r#"x.json:6:25: topology.servers: expected a whole number from 1 to 10000, but found 4294967295"#,
     ),
     (
         r#""voters": 3"#,
@@ -344,110 +315,87 @@ const CASES: &[(&str, &str, &str)] = &[
     (
         r#""clients": 1"#,
         r#""clients": 100000000"#,
-        r#"x.json:6:39: topology.clients: 100000000 is too large; the maximum is 10000"#,
+        r#"x.json:6:39: topology.clients: expected a whole number from 0 to 10000, but found 100000000"#,
     ),
     (
         r#""clients": 1"#,
         r#""clients": 1, "attachable": 0"#,
-        r#"x.json:6:56: topology.attachable: must be at least 1, or clients have no server to connect to"#,
+        r#"x.json:6:56: topology.attachable: expected a whole number from 1 to 254, but found 0"#,
     ),
     (
         r#""max_ticks": 1000"#,
         r#""tick_ms": 1000000000000"#,
-        r#"x.json:7:24: timing.tick_ms: 1000000000000 is too large; the maximum is 60000"#,
+        r#"x.json:7:24: timing.tick_ms: expected a whole number from 1 to 60000, but found 1000000000000"#,
     ),
     (
         r#""max_ticks": 1000"#,
         r#""session_ms": [1000, 9223372036854775807]"#,
-        r#"x.json:7:34: timing.session_ms[1]: 9223372036854775807 is too large; the maximum is 1000000000"#,
+        r#"x.json:7:34: timing.session_timeout[1]: "9223372036854775.807s" is too large; the maximum is 1000000s"#,
     ),
     (
         r#""acc": 1"#,
         r#""acc": 18446744073709551615"#,
-        r#"x.json:6:84: topology.initial.s1.acc: 18446744073709551615 is too large; the maximum is 2000000000"#,
+        r#"x.json:6:84: topology.initial.s1.acc: invalid value: integer `18446744073709551615`, expected i64"#,
     ),
-    (r#""cur": 1"#, r#""cur": -1"#, r#"x.json:6:94: topology.initial.s1.cur: must not be negative, but is -1"#),
+    (
+        r#""cur": 1"#,
+        r#""cur": -1"#,
+        r#"x.json:6:60: topology.initial.s1.current_epoch: expected a whole number from 0 to 2000000000, but found -1"#,
+    ),
     (
         r#""set": 1}"#,
         r#""set": 4294967295}"#,
-        r#"x.json:11:43: workload.generate.mix.set: 4294967295 is too large; the maximum is 1000000"#,
+        r#"x.json:11:43: workload.mix.set: expected a whole number from 0 to 1000000, but found 4294967295"#,
     ),
     (
         r#""hold_ms": 100"#,
         r#""hold_ms": 9223372036854775807"#,
-        r#"x.json:9:71: faults.explicit[0].hold_ms: 9223372036854775807 is too large; the maximum is 1000000000000"#,
+        r#"x.json:9:3: faults[0].for: "9223372036854775.807s" is too large; the maximum is 1000000000s"#,
     ),
     (
         r#""after": 1, "ticks": 1"#,
         r#""after": 1, "ticks": 9223372036854775807"#,
-        r#"x.json:10:19: faults.explicit[1].at: a delay of 9223372036854775807 ticks goes past the end of the run (timing.max_ticks is 1000)"#,
+        r#"x.json:10:19: faults[1].at.delay: "922337203685477580.7s" is too large; the maximum is 1000000s"#,
     ),
-    // Settings that would have no effect.
     (
         r#""tick": 3"#,
         r#""tick": 201"#,
-        r#"x.json:9:19: faults.explicit[0].at: this time is after the fault period, which ends at tick 200; use an earlier time or raise timing.fault_ticks"#,
+        r#"x.json:9:19: faults[0].at: 20.1s is after the end of the scenario at 20s; raise "duration""#,
     ),
     (
         r#""after": 1, "ticks": 1"#,
         r#""after": 1, "ticks": 198"#,
-        r#"x.json:10:19: faults.explicit[1].at: this time is after the fault period…"#,
+        r#"x.json:10:19: faults[1].at: 20.1s is after the end of the scenario at 20s; raise "duration""#,
     ),
     (
         r#""do": "partition", "from": "s1", "to": "s2,c1""#,
         r#""do": "cut", "from": "s1", "to": "s1""#,
-        r#"x.json:10:78: faults.explicit[1].to: "s1" is the same host as `from`; a host has no network link to itself"#,
-    ),
-    (r#", "to": "s2,c1""#, "", r#"x.json:10:3: faults.explicit[1]: a partition fault requires `to`"#),
-    (
-        r#""to": "s2,c1""#,
-        r#""to": "s2, c1""#,
-        r#"x.json:10:84: faults.explicit[1].to: unknown host " c1"; expected s1 to s3, c1 to c1, or *"#,
-    ),
-    (
-        r#""from": "s1""#,
-        r#""node": "s1", "from": "s1""#,
-        r#"x.json:10:72: faults.explicit[1].node: not valid for a partition fault, which takes `from`, `to`, `hold_ms`"#,
-    ),
-    (
-        r#""hold_ms": 100"#,
-        r#""from": "s2", "value": 3"#,
-        r#"x.json:9:68: faults.explicit[0].from: not valid for a kill fault, which takes `node`, `hold_ms`, `value`, `effect`"#,
-    ),
-    (
-        r#""hold_ms": 100"#,
-        r#""value": 3"#,
-        r#"x.json:9:69: faults.explicit[0].value: requires `effect`, because `value` is counted from that effect"#,
-    ),
-    (
-        r#""do": "kill", "node": "s1", "hold_ms": 100"#,
-        r#""do": "heal", "value": 1"#,
-        r#"x.json:9:55: faults.explicit[0].value: not valid for a heal fault, which takes no options"#,
+        r#"x.json:10:78: faults[1].to: "s1" is on both sides; name another host"#,
     ),
     (
         r#""do": "partition", "from": "s1", "to": "s2,c1""#,
         r#""do": "port-block", "from": "s1", "to": "s2,c1", "value": 3"#,
-        r#"x.json:10:103: faults.explicit[1].value: invalid value 3 for a port-block fault; expected 0 to 2"#,
+        r#"x.json:10:103: faults.explicit[1].value: expected a whole number from 0 to 2, but found 3"#,
     ),
     (
         r#""swarm": false"#,
         r#""swarm": false, "generate": [{"kind": "one-way", "rate_per_h": 9, "mode": "ring"}]"#,
-        r#"x.json:8:92: faults.generate[0].mode: unknown variant `ring`…"#,
+        r#"x.json:8:87: faults.generate[0].mode: unknown variant `ring`, expected one of…"#,
     ),
     (
         r#""swarm": false"#,
         r#""swarm": false, "generate": [{"kind": "one-way", "rate_per_h": 9, "mode": "split"}]"#,
-        r#"x.json:8:87: faults.generate[0].mode: only partitions have a mode"#,
+        r#"x.json:8:87: random_faults.generate[0].mode: only partitions have a mode"#,
     ),
     (
         r#""build": {}"#,
         r#""build": {"features": ["mutants", "banana"]}"#,
-        r#"x.json:5:36: build.features[1]: unknown build feature "banana"; the only supported feature is mutants"#,
+        r#"x.json:5:36: build.features[1]: unknown feature "banana"; expected one of mutants"#,
     ),
     (
         r#""expect""#,
         r#""checks": {"skip": ["Z99"]}, "expect""#,
-        r#"x.json:13:22: checks.skip[0]: unknown invariant "Z99"; expected one of C1 C2…"#,
+        r#"x.json:13:22: checks.skip[0]: unknown invariant "Z99"; did you mean "Z9"?"#,
     ),
     (r#"["Z13"]"#, r#"["Z13", "z5"]"#, r#"x.json:13:59: expect.mutants.K01[1]: unknown invariant "z5"…"#),
     (
@@ -461,13 +409,6 @@ const CASES: &[(&str, &str, &str)] = &[
         r#"x.json:13:46: expect.trace_hash: invalid run digest "banana"; expected 0x followed by 16 hexadecimal digits"#,
     ),
     (r#""pass""#, r#""pass", "trace_hash": "0x""#, r#"x.json:13:46: expect.trace_hash: invalid run digest "0x"…"#),
-    // Missing keys.
-    (r#""name": "a","#, "", r#"x.json:1:1: name: required field is missing"#),
-    (
-        r#",\n "expect": {"verdict": "pass", "mutants": {"K01": ["Z13"]}}"#,
-        "",
-        r#"x.json:1:1: expect: required field is missing"#,
-    ),
     (r#"{"id": 1, "#, "{", r#"x.json:9:3: faults.explicit[0].id: required field is missing"#),
     (r#""client": 1, "#, "", r#"x.json:12:3: workload.explicit[0].client: required field is missing"#),
     (
@@ -490,6 +431,39 @@ fn every_error_has_the_expected_message() {
     assert!(mismatches.is_empty(), "{mismatches}");
 }
 
+/// A file is converted before the reader has checked its numbers.
+#[test]
+fn no_number_makes_the_conversion_panic() {
+    let more = r#""tick_ms": 100, "fault_ticks": 200, "session_ms": [1000, 4000], "max_ticks""#;
+    let file = FILE.replace(r#""max_ticks""#, more).replace(r#""partition""#, r#""bounded", "value": 5"#);
+    let mut refused = 0;
+    for (at, _) in file.match_indices(": ").filter(|(at, _)| file.as_bytes()[at + 2].is_ascii_digit()) {
+        let (before, after) = (&file[..at + 2], file[at + 2..].trim_start_matches(|c: char| c.is_ascii_digit()));
+        for number in [i64::MIN.into(), -1, 0, u32::MAX.into(), i64::MAX.into(), i128::from(u64::MAX)] {
+            refused += usize::from(Scenario::parse("x.json", &format!("{before}{number}{after}")).is_err());
+        }
+    }
+    assert!(refused > 70, "{refused}");
+}
+
+#[test]
+fn the_fault_stop_of_schema_1_restarts_a_running_server() {
+    let text = FILE.replace(r#""kill""#, r#""stop""#);
+    let scenario = Scenario::parse("x.json", &text).unwrap_or_else(|problem| panic!("{problem}"));
+    assert_eq!(scenario.spec.faults.explicit[0].kind, FaultKind::RestartIfRunning);
+    let notes = Vec::from_iter(Locator::new("x.json", &text).notes().iter().map(Problem::to_string));
+    assert_eq!(
+        notes,
+        ["x.json:9:71: faults.explicit[0].hold_ms: this key has no effect on this restart-if-running fault"]
+    );
+}
+
+#[test]
+fn a_mix_of_schema_1_needs_no_weight() {
+    Scenario::parse("x.json", &FILE.replace(r#""set": 1"#, r#""get": 0"#))
+        .unwrap_or_else(|problem| panic!("{problem}"));
+}
+
 #[test]
 fn milliseconds_are_another_way_to_write_microseconds() {
     let parse = |text: &str| Scenario::parse("x.json", text).unwrap_or_else(|problem| panic!("{problem}"));
@@ -508,7 +482,10 @@ fn truncated_file_reports_the_position() {
         assert!(problem.what.starts_with("EOF while parsing"), "{problem}");
     }
     let problem = Scenario::parse("x.json", &FILE[..200]).expect_err("the file is truncated");
-    assert_eq!(problem.to_string(), "x.json:7:22: timing.max_ticks: EOF while parsing a string");
+    assert_eq!(
+        problem.to_string(),
+        "x.json:7:22: timing.max_ticks: EOF while parsing a string; a closing bracket or quote is missing"
+    );
 }
 
 #[test]
@@ -539,6 +516,8 @@ fn invariants_are_those_of_the_checks() {
         }
     }
     let mut found: BTreeSet<String> = quorate_sim::protocol_rules().map(|rule| rule.invariant.to_owned()).collect();
+    // The model enforces it, and reports its own invariants.
+    found.insert("C9".into());
     ids(&std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), &mut found);
     assert_eq!(found, INVARIANTS.iter().map(|id| (*id).to_owned()).collect());
 }
@@ -551,12 +530,8 @@ fn digest_mismatch_names_the_build_that_recorded_it() {
         let text = text.replace(r#""pass""#, r#""pass", "trace_hash": "0x0000000000000001""#);
         Scenario::parse("x.json", &text).unwrap_or_else(|problem| panic!("{problem}"))
     };
-    let outcome = quorate_sim::run(
-        &RunSpec { faults: Faults { swarm: false, ..Faults::default() }, ..RunSpec::default() },
-        &mut quorate_sim::observe::NoCheck,
-        quorate_sim::Options::default(),
-    );
-    let outcome = quorate_sim::Outcome { digest, ..outcome };
+    let mut outcome = quorate_sim::run(&file("{}").spec, &mut quorate_sim::observe::NoCheck, Default::default());
+    outcome.digest = digest;
     for (build, expected) in [
         (r#"{"version": "0.0.1", "binary": "0x7"}"#, "is the hash of another version (0.0.1"),
         (r#"{"version": "VERSION", "binary": "0x8"}"#, "is the hash of another build"),

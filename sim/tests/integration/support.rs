@@ -3,20 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
-use quorate_sim::generate::Version;
+use quorate_sim::check::trigger::Triggers;
 use quorate_sim::report::exercised::Exercised;
-use quorate_sim::trigger::Triggers;
 use quorate_sim::{Checks, Options, RunSpec, Verdict, run_counted};
-
-/// Returns the run that the current generator makes of `seed`.
-pub(crate) fn generated(seed: u64) -> RunSpec {
-    RunSpec::generated(Version::default(), seed)
-}
 
 /// Returns a run of three servers with many random faults. Unlike a generated run, it can be changed freely.
 pub(crate) fn swarm(seed: u64) -> RunSpec {
-    let mut spec = RunSpec { seed, ..RunSpec::default() };
-    spec.set_setting("generator", u32::from(Version::default()).into()).expect("a setting");
+    let mut spec = RunSpec::default();
+    spec.seed = seed;
     spec
 }
 
@@ -53,6 +47,6 @@ pub(crate) const FIRST_SEEDS: u64 = 300;
 /// The campaign of the first seeds, which runs once for all tests.
 pub(crate) static CAMPAIGN: LazyLock<Campaign> = LazyLock::new(|| {
     let mut campaign = Campaign::default();
-    (0..FIRST_SEEDS).for_each(|seed| campaign.add(&generated(seed)));
+    (0..FIRST_SEEDS).for_each(|seed| campaign.add(&RunSpec::from_seed(seed)));
     campaign
 });

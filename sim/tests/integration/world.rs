@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_core::event::{Event, Role};
 use quorate_core::ids::Zxid;
 use quorate_sim::check::Checks;
-use quorate_sim::freeze::freeze_faults;
+use quorate_sim::check::trigger::{Exception, TriggerKind};
 use quorate_sim::observe::{Check, Obs, Observation, RunKind, Violation};
 use quorate_sim::report::exercised::Exercised;
+use quorate_sim::scenario::freeze::freeze_faults;
 use quorate_sim::spec::{At, Budget, ExplicitOp, FaultKind, FaultSpec, Generator, HealedQuorum, When};
-use quorate_sim::trigger::{Exception, TriggerKind};
 use quorate_sim::{Options, Outcome, RunSpec, Verdict};
 
-use crate::support::{generated, swarm};
+use crate::support::swarm;
 
 fn run(spec: &RunSpec) -> Outcome {
     let mut checks = Checks::new(spec);
@@ -27,16 +27,18 @@ fn fault_free(seed: u64) -> RunSpec {
 }
 
 fn fault(id: u32, at: At, kind: FaultKind, node: &str) -> FaultSpec {
-    FaultSpec { node: Some(node.into()), hold_ms: Some(500), ..FaultSpec::new(id, at, kind) }
+    let mut fault = FaultSpec::new(id, at, kind);
+    (fault.node, fault.hold_ms) = (Some(node.into()), Some(500));
+    fault
 }
 
 #[test]
 fn the_same_seed_is_the_same_run() {
     for seed in 1..6 {
-        let spec = generated(seed);
+        let spec = RunSpec::from_seed(seed);
         let (first, second) = (run(&spec), run(&spec));
         assert_eq!(first, second);
-        assert_ne!(first.digest, run(&generated(seed + 100)).digest);
+        assert_ne!(first.digest, run(&RunSpec::from_seed(seed + 100)).digest);
     }
 }
 
@@ -101,12 +103,8 @@ fn faults_follow_each_other() {
 #[test]
 fn fault_after_a_targeted_crash_waits_for_the_crash() {
     let mut spec = fault_free(12);
-    let targeted = FaultSpec {
-        effect: Some("fsync".into()),
-        hold_ms: None,
-        ..FaultSpec::new(0, At::Us { us: 0 }, FaultKind::Kill)
-    };
-    let targeted = FaultSpec { id: 1, at: At::Tick { tick: 10 }, node: Some("s1".into()), ..targeted };
+    let mut targeted = fault(1, At::Tick { tick: 10 }, FaultKind::Kill, "s1");
+    (targeted.effect, targeted.hold_ms) = (Some("fsync".into()), None);
     let start = fault(2, At::After { after: 1, ticks: 5 }, FaultKind::Start, "s1");
     spec.faults.explicit = vec![targeted, start];
     let outcome = run(&spec);
@@ -145,8 +143,8 @@ fn each_reconfigure_value_changes_the_run() {
         // With this many clients, one tries to connect to that leader.
         spec.topology.clients = 12;
         let at = At::Tick { tick: 20 };
-        let explicit = (1..=3).map(|n| FaultSpec { value, ..fault(n, at.clone(), kind, &format!("s{n}")) });
-        spec.faults.explicit = explicit.collect();
+        spec.faults.explicit = (1..=3).map(|n| fault(n, at.clone(), kind, &format!("s{n}"))).collect();
+        spec.faults.explicit.iter_mut().for_each(|fault| fault.value = value);
         let outcome = run(&spec);
         assert_eq!((outcome.verdict, outcome.faults_effective), (Verdict::Pass, 3), "{kind:?} {value:?}");
         outcome.digest
@@ -186,8 +184,10 @@ fn adding_a_generator_does_not_affect_the_others() {
     let [alone, among] = kinds.map(|generate| {
         let mut spec = fault_free(4);
         spec.faults.generate = generate;
-        let injected = run(&spec).faults.into_iter().filter(|f| f.kind == FaultKind::SlowDisk);
-        injected.map(|f| FaultSpec { id: 0, ..f }).collect::<Vec<_>>()
+        let mut injected = run(&spec).faults;
+        injected.retain(|f| f.kind == FaultKind::SlowDisk);
+        injected.iter_mut().for_each(|f| f.id = 0);
+        injected
     });
     assert!(alone.len() > 5 && among.len() > alone.len() + 5, "{} {}", alone.len(), among.len());
     assert!(alone.iter().all(|fault| among.contains(fault)), "{alone:#?} {among:#?}");
@@ -200,7 +200,8 @@ fn the_budget_spares_a_quorum_of_disks() {
     let mut spec = swarm(1);
     assert_eq!(spec.disk.budget, Budget::GoodQuorum);
     spec.faults.swarm = false;
-    spec.faults.generate = vec![Generator { hold_ticks: [1, 1], ..Generator::new(FaultKind::BitRot, 3600) }];
+    spec.faults.generate = vec![Generator::new(FaultKind::BitRot, 3600)];
+    spec.faults.generate[0].hold_ticks = [1, 1];
     let outcome = run(&spec);
     let votes = |name: &String| name[1..].parse::<u32>().is_ok_and(|n| n <= spec.topology.voters);
     let mut injected: Vec<_> = outcome.faults.iter().filter_map(|f| f.node.clone()).filter(votes).collect();
@@ -236,9 +237,9 @@ fn one_end_of_a_half_open_connection_is_notified_immediately() {
     let at_once = (0..8).filter(|which| {
         let mut spec = fault_free(11);
         spec.topology.voters = 3;
-        let half_open = FaultSpec::new(1, At::Tick { tick: 50 }, FaultKind::HalfOpen);
-        let (from, to) = (Some("s1".into()), Some("*".into()));
-        spec.faults.explicit = vec![FaultSpec { from, to, value: Some(*which), ..half_open }];
+        let mut half_open = FaultSpec::new(1, At::Tick { tick: 50 }, FaultKind::HalfOpen);
+        (half_open.from, half_open.to, half_open.value) = (Some("s1".into()), Some("*".into()), Some(*which));
+        spec.faults.explicit = vec![half_open];
         let mut seen = ElectionAfterFault::default();
         quorate_sim::run(&spec, &mut seen, Options::default());
         seen.election_started.is_some() && seen.election_started == seen.injected
@@ -321,7 +322,7 @@ fn tree_digests_are_compared_again_after_a_snapshot() {
 }
 
 fn service_runs() -> impl Iterator<Item = RunSpec> {
-    (0..).map(generated).filter(|spec| spec.checks.service)
+    (0..).map(RunSpec::from_seed).filter(|spec| spec.checks.service)
 }
 
 #[test]
@@ -356,8 +357,9 @@ fn an_exception_is_counted_when_it_is_made() {
         triggers.count(TriggerKind::Exception, Exception::FailedDisk.name())
     };
     assert_eq!(halts(Vec::new()), 0);
-    let error = fault(1, At::Tick { tick: 10 }, FaultKind::DiskError, "s1");
-    assert!(halts(vec![FaultSpec { effect: Some("append".into()), hold_ms: None, ..error }]) > 0);
+    let mut error = fault(1, At::Tick { tick: 10 }, FaultKind::DiskError, "s1");
+    (error.effect, error.hold_ms) = (Some("append".into()), None);
+    assert!(halts(vec![error]) > 0);
 }
 
 #[test]

@@ -13,8 +13,8 @@ INVALID = [
     {"topolgy": {}},
     {"seed": -1},
     {"generator": 4},
-    {"generator": 3, "settings": {"skip_acl": 1}},
-    {"generator": 3, "knobs": ["unknown"]},
+    {"settings": {"skip_acl": 1}},
+    {"knobs": ["unknown"]},
     {"topology": {"servers": 0}},
     {"timing": {"tick": 100}},
     {"faults": {"swarm": False}},
@@ -52,7 +52,7 @@ def scenario_schema(context: Context) -> None:
     file = context.directory / "scenario.json"
 
     page = (ROOT / "docs/scenarios.md").read_text()
-    valid = ['{"seed": 7}', '{"generator": 2, "seed": 7}', sim("new").stdout]
+    valid = ['{"seed": 7}', sim("new").stdout]
     valid += re.findall(r"^```json\n(.*?)^```", page, re.DOTALL | re.MULTILINE)
     for folder in ("examples", "disk", "members"):
         valid += [sim("convert", path).stdout for path in sorted((ROOT / "scenarios" / folder).glob("*.json"))]

@@ -9,7 +9,6 @@ use quorate_core::ids::Millis;
 use quorate_sim::RunSpec;
 use quorate_sim::conversation::{Conversation, Link};
 use quorate_sim::observe::NoCheck;
-use quorate_sim::spec::{Limits, Timing, Topology};
 
 use crate::client_vectors::Deployment;
 use crate::client_vectors::deviations::Deviation;
@@ -50,25 +49,13 @@ pub(crate) fn with_servers<T>(
     let credentials = loaded[0].logins.keeper.clone();
     let configurations: Vec<PeerConfig> = loaded.into_iter().map(|config| config.peer).collect();
     let timing = &configurations[0].timing;
-    let spec = RunSpec {
-        topology: Topology {
-            voters: deployment.voters as u32,
-            observers: deployment.observers as u32,
-            clients: 0,
-            local_sessions: configurations[0].features.local_sessions,
-            ..Topology::default()
-        },
-        timing: Timing {
-            tick_ms: timing.tick_ms,
-            session_ms: [timing.min_session_ms, timing.max_session_ms],
-            snap_count: 1000,
-            window: 1000,
-            epoch_len: 1 << 20,
-            ..Timing::default()
-        },
-        limits: Limits { failover_hold_ms: timing.failover_hold_ms, ..Limits::default() },
-        ..RunSpec::default()
-    };
+    let mut spec = RunSpec::default();
+    let topology = &mut spec.topology;
+    (topology.voters, topology.observers) = (deployment.voters as u32, deployment.observers as u32);
+    (topology.clients, topology.local_sessions) = (0, configurations[0].features.local_sessions);
+    (spec.timing.tick_ms, spec.timing.session_ms) = (timing.tick_ms, [timing.min_session_ms, timing.max_session_ms]);
+    (spec.timing.snap_count, spec.timing.window, spec.timing.epoch_len) = (1000, 1000, 1 << 20);
+    spec.limits.failover_hold_ms = timing.failover_hold_ms;
     // The simulator's invariant checks are off, because they need to know which client sent which request.
     let mut check = NoCheck;
     talk(&mut Simulated::new(

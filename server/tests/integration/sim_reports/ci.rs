@@ -27,7 +27,7 @@ fn a_directory_is_replayed_as_a_test_suite() {
     let dir = TempDir::new("suite");
     let suite = dir.file("suite");
     write_scenario(&dir.join("suite/a.json"), 1, json!([]), json!({"verdict": "pass"}));
-    write(&dir.join("suite/schema.json"), include_str!("../../../../scenarios/schema.json"));
+    write(&dir.join("suite/schema.json"), &quorate_sim::scenario::json_schema());
     write(&dir.join("suite/README.md"), "not a scenario");
     let (exit, text, [xml, ..]) = with_reports(&dir, &["replay", &suite]);
     assert_eq!(exit, Some(0), "{text}");
@@ -58,7 +58,7 @@ fn a_replay_that_would_test_nothing_is_refused() {
     let dir = TempDir::new("empty");
     let name = dir.display().to_string();
     assert!(output_text(&run_sim(&["replay", &name])).contains("no scenario files"));
-    write(&dir.join("schema.json"), include_str!("../../../../scenarios/schema.json"));
+    write(&dir.join("schema.json"), &quorate_sim::scenario::json_schema());
     assert_eq!(run_sim(&["replay", &name]).status.code(), Some(2));
     assert!(output_text(&run_sim(&["replay", &name, "--trace"])).contains("name one file"));
 }

@@ -116,7 +116,7 @@ fn texts_name_faults_as_files_do_and_json_keeps_its_kinds() {
         assert!(page.contains(&format!("<tr><td>{name}")), "{name}: {page}");
     }
     let lines = json_lines(&run_sim(&["fuzz", &file, "--seeds", "0..1", "--json"]));
-    for (i, kind) in ["power-cut", "shutdown", "stop"].into_iter().enumerate() {
+    for (i, kind) in ["power-cut", "shutdown", "restart-if-running"].into_iter().enumerate() {
         assert_eq!(
             (&lines[0]["story"]["faults"][i]["kind"], &lines[1]["faults"][kind]["runs"]),
             (&json!(kind), &json!(1))

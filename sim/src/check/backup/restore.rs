@@ -15,8 +15,7 @@ use crate::check::{BrokenInvariant, Checked};
 use crate::model::Model;
 
 /// The share of runs, per thousand, that have each of the expensive checks.
-const EXPENSIVE_PERMILLE: u64 = 150;
-const AUDITED_EXPENSIVE_PERMILLE: u64 = 300;
+const EXPENSIVE_PERMILLE: u64 = 300;
 /// A step back of the clock by more than this many ms shows that the clock was ahead.
 const AHEAD_MS: Millis = 5000;
 
@@ -67,10 +66,11 @@ impl Backup {
                 return fails(&format!("is restored at {zxid}"), format!("{refusal:?}"));
             }
         }
-        let share = if self.is_audited { AUDITED_EXPENSIVE_PERMILLE } else { EXPENSIVE_PERMILLE };
-        let mut is_checked = || self.random.permille(share);
-        let (times, foreign, repairs, damage) = (is_checked(), is_checked(), is_checked(), is_checked());
-        (times || self.is_audited).then(|| self.check_times(&source)).transpose()?;
+        // Stored runs depend on the number of draws.
+        self.random.permille(EXPENSIVE_PERMILLE);
+        let mut is_checked = || self.random.permille(EXPENSIVE_PERMILLE);
+        let (foreign, repairs, damage) = (is_checked(), is_checked(), is_checked());
+        self.check_times(&source)?;
         foreign.then(|| self.check_foreign_ensembles(&source.store, source.contents.recorder.cursor())).transpose()?;
         repairs.then(|| self.check_repair(&source)).transpose()?;
         damage.then(|| self.check_damage(source, zxid, model)).transpose().map(drop)

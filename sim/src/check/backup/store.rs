@@ -137,7 +137,7 @@ impl State {
 }
 
 impl SimStore {
-    pub(super) fn new(mut random: Stream, audit: Option<Audit>) -> Self {
+    pub(super) fn new(mut random: Stream, audit: Audit) -> Self {
         let (is_directory, failure_permille) = (random.permille(400), [0, 3, 15][random.index(3)]);
         let files = is_directory.then(|| (LOCK.to_owned(), Bytes::new())).into_iter().collect();
         let (version, time, outage_until, late, is_killed, lost, removed, overwritten) = Default::default();
@@ -156,7 +156,7 @@ impl SimStore {
             has_lost_index: false,
             removed,
             overwritten,
-            audit: audit.map(Box::new),
+            audit: Some(Box::new(audit)),
         }))
     }
 

@@ -16,9 +16,9 @@ use crate::world::World;
 
 /// Returns the contact that the network has recorded, if nothing else in the run ends connections or sessions.
 fn contacts<'a>(world: &'a World<'_>) -> Option<&'a Contacts> {
-    let (spec, settings) = (world.spec, &world.settings);
-    let is_plain = || is_undisturbed(spec, settings) && setup::requires_contact(spec, settings);
-    let applies = settings.is_production() && !world.relaxations.has_bad_clock && is_plain();
+    let spec = world.spec;
+    let is_plain = || is_undisturbed(spec) && setup::requires_contact(spec);
+    let applies = spec.settings.is_production() && !world.relaxations.has_bad_clock && is_plain();
     world.journal.ledger.as_ref().filter(|_| applies).map(|ledger| &ledger.contacts)
 }
 

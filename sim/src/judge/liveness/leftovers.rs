@@ -74,7 +74,7 @@ pub(super) fn find_leak(world: &World<'_>) -> Option<Violation> {
 /// start would have to replay.
 pub(super) fn find_overdue_snapshot(world: &World<'_>) -> Option<Violation> {
     let snap_count = crate::spec::setup::snap_count(world.spec);
-    let (log_permille, small) = crate::spec::setup::snapshot_spacing(world.spec, &world.settings);
+    let (log_permille, small) = crate::spec::setup::snapshot_spacing(world.spec);
     world.progress.healed.iter().filter(|n| !world.has_damaged_disk(**n)).find_map(|n| {
         world.nodes[*n].server()?;
         let behind = durability::log_since_snapshot(&world.nodes[*n].disk)?;

@@ -234,7 +234,7 @@ impl Monitor {
         let is_quorum = |link| node.port_of(link) == Some(Port::Quorum);
         let is_relevant = match *step {
             Step::Started | Step::Stopped => {
-                let knobs = world.settings.knobs;
+                let knobs = world.spec.settings.knobs;
                 return self.servers[n] = (Replica { knobs, ..Replica::default() }, Roles::default());
             }
             Step::Action(Action::Disk { op, .. }, _) => return replica.on_disk_op(op),

@@ -420,7 +420,7 @@ impl Shadow {
 #[derive(Debug)]
 pub(super) struct Monitor {
     shadows: Vec<Shadow>,
-    /// Only runs of generator 2 and later have trials.
+    /// They begin when the first server starts.
     trials: Option<trial::Trials>,
     /// The number of the run's first faults that leave the bytes on connections as they are.
     harmless_faults: usize,
@@ -462,7 +462,7 @@ impl Monitor {
         match step {
             Step::Started => {
                 *shadow = Shadow::default();
-                if self.trials.is_none() && world.settings.generation.tries_power_losses {
+                if self.trials.is_none() {
                     self.trials = Some(trial::Trials::new(world.spec.seed));
                 }
             }

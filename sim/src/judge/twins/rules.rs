@@ -7,7 +7,7 @@ use crate::report::costs::{ClientCosts, Close, Costs, Pause};
 use crate::report::story::duration_text;
 use crate::spec::latency::{high_mean, longest_hop};
 use crate::spec::workload::{Kind, Op};
-use crate::spec::{At, Fault, FaultSpec, RunSettings, RunSpec, setup};
+use crate::spec::{At, Fault, FaultSpec, RunSpec, setup};
 use crate::world::client::JAVA_SLEEP_US;
 use crate::world::network::MIN_TIMEOUT_US;
 
@@ -414,7 +414,7 @@ impl Rules<'_> {
     }
 
     fn container_check_ms(&self) -> u64 {
-        setup::timing(self.spec, &RunSettings::of(self.spec)).container_check_ms.unsigned_abs()
+        setup::timing(self.spec).container_check_ms.unsigned_abs()
     }
 
     fn pause(&self, what: &str, of: fn(&ClientCosts) -> Pause) -> Option<String> {
@@ -475,7 +475,7 @@ impl Rules<'_> {
     }
 
     fn elections(&self) -> Option<String> {
-        let timeout = setup::leader_timeout_ms(self.spec, &RunSettings::of(self.spec))?.unsigned_abs();
+        let timeout = setup::leader_timeout_ms(self.spec)?.unsigned_abs();
         // The last PING may be a quarter of the timeout old when the fault begins.
         let is_short = |stall: &Stall| stall.is_blip && stall.lasts <= timeout * 3 / 4;
         let is_spared = |stall: &Stall| stall.silence == 0 && self.needed_fsync_ms().is_none();

@@ -27,22 +27,7 @@ pub(super) struct Entries {
 }
 
 impl Model {
-    /// Like [`Model::explain`], for a write in Keeper's dialect.
-    ///
-    /// # Errors
-    /// Returns how the transaction differs from the expected one.
-    pub fn explain_keeper(
-        &self,
-        header: &TxnHeader,
-        ids: &[Id<'_>],
-        call: &Call<'_>,
-        txn: &Txn<'_>,
-        applied: Zxid,
-    ) -> Result<(), String> {
-        self.explain_call(header, ids, call, txn, applied).map(|_| ())
-    }
-
-    /// Like [`Model::explain_keeper`], and returns what else the leader must have done.
+    /// Like [`Model::explain`], for a write in Keeper's dialect. Returns what else the leader must have done.
     pub(crate) fn explain_call(
         &self,
         header: &TxnHeader,

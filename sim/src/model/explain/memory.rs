@@ -17,7 +17,7 @@ const USAGE_SLACK: u64 = 64;
 
 /// The estimated size of a tree.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Estimate {
+pub(crate) struct Estimate {
     /// The size in bytes.
     pub bytes: u64,
     /// The bytes by which a leader's own estimate may differ.
@@ -38,7 +38,7 @@ impl Projection<'_> {
 impl Model {
     /// Returns the size of the tree as the memory budget counts it.
     #[must_use]
-    pub fn estimate(&self) -> Estimate {
+    pub(crate) fn estimate(&self) -> Estimate {
         let stats = self.quotas.all.iter().filter(|quota| self.state(&quota.stats).is_some());
         Estimate { bytes: self.footprint.bytes as u64, slack: USAGE_SLACK * stats.count() as u64 }
     }
@@ -46,7 +46,7 @@ impl Model {
     /// Judges a transaction that refuses a write with the budget's error, if only the budget can have caused that.
     /// Returns `None` for any other transaction.
     #[must_use]
-    pub fn explain_refusal(
+    pub(crate) fn explain_refusal(
         &self,
         header: &TxnHeader,
         ids: &[Id<'_>],

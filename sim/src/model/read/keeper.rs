@@ -25,7 +25,7 @@ impl Model {
     ///
     /// # Errors
     /// Returns a description of the mismatch.
-    pub fn check_keeper_read(
+    pub(crate) fn check_keeper_read(
         &self,
         at: Zxid,
         session: SessionId,

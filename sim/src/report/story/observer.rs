@@ -372,7 +372,7 @@ impl Check for StoryCheck {
 /// Returns whether a fault of this kind lasts until its server starts again.
 const fn stops_server(kind: FaultKind) -> bool {
     use FaultKind as K;
-    matches!(kind, K::PowerCut | K::TornWrite | K::Kill | K::Wipe | K::Stop | K::Shutdown | K::Restart)
+    matches!(kind, K::PowerCut | K::TornWrite | K::Kill | K::Wipe | K::RestartIfRunning | K::Shutdown | K::Restart)
 }
 
 fn client_name(client: usize) -> String {

@@ -77,11 +77,11 @@ impl Renumbering {
         out.topology.initial = initial.filter_map(|(name, disk)| Some((self.name(name)?, disk.clone()))).collect();
         // Groups that become empty are dropped.
         out.topology.groups = spec.topology.groups.iter().filter_map(|group| self.list(group)).collect();
-        let weights = spec.topology.server_weights();
-        out.topology.set_server_weights(weights.filter_map(|(name, weight)| Some((self.name(name)?, weight))));
+        let weights = spec.topology.weights.iter();
+        out.topology.weights = weights.filter_map(|(name, weight)| Some((self.name(name)?, *weight))).collect();
         if !crate::spec::quorum::Quorum::of(&out.topology).is_quorum(|_| true) {
             out.topology.groups.clear();
-            out.topology.set_server_weights([]);
+            out.topology.weights.clear();
         }
         out.network.links.retain_mut(|link| {
             let (from, to) = (self.list(&link.from), self.list(&link.to));

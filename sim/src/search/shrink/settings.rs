@@ -1,5 +1,7 @@
 //! Resets sizes, periods and delays to their defaults.
 
+use std::collections::BTreeMap;
+
 use super::Shrinker;
 use crate::spec::{Checks, Dist, Generate, HealedQuorum, Limits, RunSpec, Timing, Topology};
 
@@ -16,7 +18,7 @@ const SIMPLIFICATIONS: &[Simplification] = &[
     |s| s.disk.fsync = Dist::Const { us: 1000 },
     |s| s.disk.write = Dist::Const { us: 50 },
     |s| s.limits = Limits::default(),
-    |s| s.setting_names().for_each(|name| s.remove_setting(name)),
+    |s| s.settings = Default::default(),
     |s| s.disk.budget = Default::default(),
     |s| s.disk.sector = 512,
     |s| s.disk.keeps_own_files = false,
@@ -52,9 +54,9 @@ const SIMPLIFICATIONS: &[Simplification] = &[
     |s| s.checks.operator = false,
     |s| {
         s.topology.groups.clear();
-        s.topology.set_server_weights([]);
+        s.topology.weights.clear();
     },
-    |s| s.topology.set_server_weights([]),
+    |s| s.topology.weights.clear(),
     |s| s.timing.never_used_ticks = 0,
     |s| s.topology.read_only = false,
     |s| s.topology.attachable = Topology::default().attachable,
@@ -109,8 +111,8 @@ impl Shrinker<'_> {
             let candidate = self.with(simple);
             self.attempt(vec![candidate]);
         }
-        for name in self.best.setting_names() {
-            self.attempt(vec![self.with(|spec| spec.remove_setting(name))]);
+        for name in BTreeMap::from_iter(self.best.settings.named()).into_keys() {
+            self.attempt(vec![self.with(|spec| spec.settings.remove(name))]);
         }
         self.seeds = seeds;
     }

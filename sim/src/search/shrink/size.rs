@@ -29,7 +29,7 @@ impl Size {
     /// Returns whether the run is as small as a typical published bug trace: at most 3 servers, 3 faults and 3
     /// operations.
     #[must_use]
-    pub const fn is_small(&self) -> bool {
+    pub(crate) const fn is_small(&self) -> bool {
         self.servers <= 3 && self.faults <= 3 && self.operations <= 3
     }
     /// Measures a run that has no generators.

@@ -1,11 +1,10 @@
 //! Draws what a scenario leaves to its seed: sizes that it does not give, and the faults of `"swarm": true`.
 //!
-//! Released files of every generator depend on these draws.
+//! Stored runs depend on these draws.
 
 use super::{MODES, generator_name};
 use crate::base::rng::{Purpose, Stream, hash_name};
-use crate::spec::catalogue::NEWER_DRAWS;
-use crate::spec::{FaultKind, Generation, Generator, RunSpec, SCHEDULES, Schedule, Target, Timing};
+use crate::spec::{FaultKind, Generator, RunSpec, SCHEDULES, Schedule, Target, Timing};
 
 /// Generates the number of transactions between two snapshots. It is small so that every run takes some, and sometimes
 /// so small that a snapshot falls on every epoch boundary.
@@ -71,10 +70,9 @@ const SWARM: &[(FaultKind, u64, u64)] = &[
     (FaultKind::LoseSnapshots, 10, 120),
     (FaultKind::Suspend, 60, 600),
     (FaultKind::LateTimers, 60, 600),
+    (FaultKind::RestartIfRunning, 60, 1200),
+    (FaultKind::HandOver, 60, 1200),
 ];
-
-/// Operator actions, which are generated only for newer seeds.
-const OPERATOR_ACTIONS: &[(FaultKind, u64, u64)] = &[(FaultKind::Stop, 60, 1200), (FaultKind::HandOver, 60, 1200)];
 
 /// Fault kinds that are generated only in hostile runs.
 const HOSTILE: &[(FaultKind, u64, u64)] = &[
@@ -101,11 +99,18 @@ const CRASH_EFFECTS: &[&str] = &[
     "propose",
 ];
 
+impl RunSpec {
+    /// Returns the fault generators that `faults.swarm` adds.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn swarm(&self) -> Vec<Generator> {
+        swarm(self)
+    }
+}
+
 /// Returns the fault generators for this seed: a random subset of the kinds and schedules, with rates that span orders
 /// of magnitude. Each has its own random stream, so adding a kind does not affect the others.
-#[must_use]
-#[doc(hidden)]
-pub fn swarm(spec: &RunSpec) -> Vec<Generator> {
+fn swarm(spec: &RunSpec) -> Vec<Generator> {
     let mut s = Stream::new(spec.seed, Purpose::Spec, 4);
     let share = s.between(40, 360);
     // Rates assume 100 ms ticks. Fault durations are in ticks, so keep the rate per tick constant for other tick
@@ -128,10 +133,6 @@ pub fn swarm(spec: &RunSpec) -> Vec<Generator> {
         }
     };
     for (kind, low, high) in SWARM {
-        add(Generator::new(*kind, 0), share, *low, *high);
-    }
-    let has_operator = Generation::of(spec.generator()).always_draws_operator_actions;
-    for (kind, low, high) in OPERATOR_ACTIONS.iter().filter(|_| spec.seed >= NEWER_DRAWS || has_operator) {
         add(Generator::new(*kind, 0), share, *low, *high);
     }
     for aim in CRASH_EFFECTS {

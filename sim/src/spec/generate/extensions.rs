@@ -1,4 +1,4 @@
-//! Adds Keeper's dialect, a memory budget, or greedy clients and rate limits to a run. All generators use these.
+//! Adds Keeper's dialect, a memory budget, or greedy clients and rate limits to a run.
 
 use super::boost_ops;
 use crate::base::rng::Stream;

@@ -1,4 +1,4 @@
-//! Scripted situations, whose faults independent draws would rarely combine. All generators use them.
+//! Scripted situations, whose faults independent draws would rarely combine.
 
 pub(super) mod members;
 
@@ -29,9 +29,9 @@ pub(super) fn diverge_observer(s: &mut Stream, spec: &mut RunSpec) {
     let (diverged_observer, last) = (voters + 1 + s.index(spec.topology.observers as usize), s.between(1, 8));
     let log: Vec<String> = (1..=last).map(|counter| format!("1.{counter}")).collect();
     for n in 1..=spec.servers() {
-        let (log, snapshot) = (log.clone(), log.last().cloned());
+        let (log, snapshots) = (log.clone(), log.last().cloned().into_iter().collect());
         let disk =
-            InitialDisk { log, snapshot, acc: 1, cur: 1, strays: n == diverged_observer, ..InitialDisk::default() };
+            InitialDisk { log, snapshots, acc: 1, cur: 1, strays: n == diverged_observer, ..InitialDisk::default() };
         spec.topology.initial.insert(format!("s{n}"), disk);
     }
 }
@@ -41,7 +41,7 @@ pub(super) fn transfer_with_paused_follower(s: &mut Stream, spec: &mut RunSpec) 
     const PAUSE: u32 = 4;
     let leader = spec.topology.voters as usize - 1;
     let pause = FaultSpec::new(PAUSE, At::Tick { tick: s.between(8, 20) as i64 }, FaultKind::Pause);
-    let kind = if s.permille(500) { FaultKind::Stop } else { FaultKind::HandOver };
+    let kind = if s.permille(500) { FaultKind::RestartIfRunning } else { FaultKind::HandOver };
     let transfer = FaultSpec::new(10, At::After { after: PAUSE, ticks: 3 }, kind);
     spec.faults.explicit.extend([
         FaultSpec { node: Some(names(&[s.index(leader)])), hold_ms: Some(s.between(1000, 3000) as i64), ..pause },
@@ -58,8 +58,8 @@ pub(super) fn diverge_observer_master(s: &mut Stream, spec: &mut RunSpec) {
     topology.observer_masters = true;
     topology.forgetful_observers = false;
     for n in 0..spec.servers() {
-        let (log, snapshot) = (vec!["1.1".to_owned()], Some("1.1".to_owned()));
-        let disk = InitialDisk { log, snapshot, acc: 1, cur: 1, strays: n == 0, ..InitialDisk::default() };
+        let (log, snapshots) = (vec!["1.1".to_owned()], vec!["1.1".to_owned()]);
+        let disk = InitialDisk { log, snapshots, acc: 1, cur: 1, strays: n == 0, ..InitialDisk::default() };
         spec.topology.initial.insert(names(&[n]), disk);
     }
     spec.faults.swarm = false;

@@ -21,7 +21,7 @@ use super::odd::odd;
 use super::op::{AclKind, Create, Kind, Lifetime, Op, Part, ReadPart, WatchMode};
 use crate::base::rng::{Purpose, Stream};
 use crate::model::Settings;
-use crate::spec::{Generation, RunSettings, RunSpec};
+use crate::spec::RunSpec;
 pub(crate) use keeper::Announced;
 
 /// The maximum number of its own znodes that a client remembers.
@@ -100,7 +100,6 @@ pub(crate) struct OpGenerator {
     is_super: bool,
     /// Whether no ACL may stop the client, so that it could overwrite the configuration znode or add unknown servers.
     may_be_super: bool,
-    generation: &'static Generation,
     /// The settings of the servers.
     servers: Settings,
     /// The servers' and the clients' number of hosts. The clients' addresses follow those of the servers.
@@ -138,12 +137,12 @@ pub(crate) struct OpGenerator {
 }
 
 impl OpGenerator {
-    pub(crate) fn new(spec: &RunSpec, settings: &RunSettings, client: usize) -> Self {
+    pub(crate) fn new(spec: &RunSpec, client: usize) -> Self {
         let g = &spec.workload.generate;
         let mix = super::mix(spec);
         let weights: Vec<u64> = OPS.iter().map(|op| u64::from(*mix.get(*op).unwrap_or(&0))).collect();
         let mut queued = VecDeque::new();
-        let (worker, workers) = settings.worker(spec, client);
+        let (worker, workers) = spec.worker(client);
         if worker == Some(0) {
             let uses = |op: &str| mix.get(op).is_some_and(|weight| *weight > 0);
             let parents = [
@@ -166,11 +165,10 @@ impl OpGenerator {
         let registers = (worker.unwrap_or(paths)..paths).step_by(workers.max(1));
         let share: Vec<String> = registers.map(|n| format!("/r{n}")).collect();
         queued.extend(share.iter().map(|path| create(Create::PLAIN, path.as_str())));
-        let servers = super::settings(settings);
+        let servers = super::settings(&spec.settings);
         Self {
             client,
             may_be_super: super::may_be_super(spec, &servers, client),
-            generation: settings.generation,
             servers,
             hosts: (spec.servers(), spec.topology.clients as usize),
             header_bytes: if client < spec.topology.xid64_clients as usize { 12 } else { 8 },
@@ -184,7 +182,7 @@ impl OpGenerator {
             weights,
             paths: u64::from(g.paths.max(1)),
             // A multi of five operations must fit into a small frame.
-            data_max: u64::from(g.data_max).min(settings.max_buffer.map_or(u64::MAX, |max| max as u64 / 8)),
+            data_max: u64::from(g.data_max).min(spec.settings.max_buffer.map_or(u64::MAX, |max| max as u64 / 8)),
             stream: Stream::new(spec.seed, Purpose::Workload, client as u64),
             count: 0,
             own: VecDeque::new(),
@@ -262,7 +260,7 @@ impl OpGenerator {
         self.make(OPS[chosen])
     }
 
-    /// Sometimes generates an operation that generator 1 lacks, as a member of the named family.
+    /// Sometimes generates an operation at a bound of the servers' settings, as a member of the named family.
     fn boundary(&mut self, name: &str) -> Option<Op> {
         let roll = self.stream.below(100);
         Some(match name {
@@ -272,7 +270,7 @@ impl OpGenerator {
             "long-acl" if roll < 80 => self.random_rights(true),
             "login" if roll < 70 => self.unusual_login(),
             "edge" if self.has_reconfig && roll < 40 => self.doubtful_reconfig(),
-            // The older requests have the sizes of the default limits.
+            // The other requests have the sizes of the default limits.
             "edge" if roll < 92 || self.servers.frame_max < 128 << 10 => self.at_a_bound(),
             "members" | "weights" | "ports" | "joins" if !self.may_be_super && roll < 50 => self.doubtful_reconfig(),
             _ => return None,
@@ -285,9 +283,7 @@ impl OpGenerator {
     }
 
     fn make(&mut self, name: &str) -> Op {
-        if self.generation.tries_boundaries
-            && let Some(op) = self.boundary(name)
-        {
+        if let Some(op) = self.boundary(name) {
             return op;
         }
         let watch = self.stream.permille(300);

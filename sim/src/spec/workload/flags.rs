@@ -166,7 +166,7 @@ pub(crate) fn keys_of(name: &str) -> &'static [&'static str] {
 
 /// Returns whether the named operation is a write.
 #[must_use]
-pub fn is_write(name: &str) -> bool {
+pub(crate) fn is_write(name: &str) -> bool {
     NAMES.iter().any(|(other, kind, _)| *other == name && kind.is_write())
 }
 

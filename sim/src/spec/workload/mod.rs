@@ -10,7 +10,7 @@ mod op;
 
 use crate::base::rng::{Purpose, Stream, hash_name};
 pub(crate) use choose::{Announced, OpGenerator};
-pub use flags::is_write;
+pub(crate) use flags::is_write;
 pub(crate) use flags::{flags_of, keys_of, names};
 pub(crate) use keeper::{Extension, options, parse_stat_text, stat_text};
 pub(crate) use members::{LEAVING, members_text};
@@ -24,7 +24,7 @@ use crate::model::{SASL_SUPER, Settings, X509_SUPER};
 use crate::spec::{RunSettings, RunSpec};
 
 /// The operation names that a workload mix may use. Some stand for a family of explicit operations.
-pub const OPS: &[&str] = &[
+pub(crate) const OPS: &[&str] = &[
     "set",
     "get",
     "create",
@@ -65,8 +65,8 @@ pub const OPS: &[&str] = &[
     "crowd",
 ];
 
-/// The operations of a mix that schema 1 cannot express. No random mix names them.
-pub(crate) const SCHEMA_2_OPS: &[&str] = &["keeper", "flood", "joins", "long-acl", "late-auth", "edge", "crowd"];
+/// The operations of a mix that a random mix does not even name.
+const ADDED_OPS: &[&str] = &["keeper", "flood", "joins", "long-acl", "late-auth", "edge", "crowd"];
 
 /// The operations that a random mix never includes. They occur only if a mix lists them or a generator adds them.
 const NEVER_RANDOM: &[&str] = &["members", "weights", "ports"];
@@ -99,7 +99,7 @@ const READING: &[&str] = &[
 
 /// The digest credentials that clients use, each with the resulting identity (the user and the base64 of the
 /// credential's SHA-1).
-pub const USERS: &[(&str, &str)] =
+pub(crate) const USERS: &[(&str, &str)] =
     &[("ann:a", "ann:i9V/d2HTT0sehGWzvQcFNipywIQ="), ("bob:b", "bob:LcrmCNs/wfVD+i5a5yaz89GyjIM=")];
 
 /// Returns the operation weights for a run.
@@ -117,7 +117,7 @@ pub(crate) fn random_mix(seed: u64) -> BTreeMap<String, u32> {
         let weight = if s.permille(600) { s.log_between(1, most) as u32 } else { 0 };
         mix.insert((*op).to_owned(), weight);
     }
-    for op in OPS[FIRST_INDEPENDENT_OP..].iter().filter(|op| !SCHEMA_2_OPS.contains(op)) {
+    for op in OPS[FIRST_INDEPENDENT_OP..].iter().filter(|op| !ADDED_OPS.contains(op)) {
         let mut s = Stream::new(seed, Purpose::Spec, hash_name(op));
         let drawn = s.permille(500) && !NEVER_RANDOM.contains(op);
         let weight = if drawn { s.log_between(1, 4) as u32 } else { 0 };

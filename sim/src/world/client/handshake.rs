@@ -37,10 +37,7 @@ impl Client {
             self.agenda.homes.pop_front();
         }
         let Some(mut any) = self.stream.pick(ctx.servers) else { return };
-        if self.behaviour.generation.gives_up_sessions
-            && self.session.id != SessionId::NONE
-            && ctx.now >= self.session.detached_at + self.session.timeout
-        {
+        if self.session.id != SessionId::NONE && ctx.now >= self.session.detached_at + self.session.timeout {
             ctx.journal.note(Origin::Client(self.number as u32), format_args!("gives up session {}", self.session.id));
             self.drop_abandoned(ctx);
             self.reset_session();
@@ -153,7 +150,7 @@ impl Client {
         self.state = State::Attached;
         self.attached += 1;
         self.agenda.attempts = 0;
-        if self.behaviour.generation.has_xids_per_connection && !self.behaviour.wide_xids {
+        if !self.behaviour.wide_xids {
             self.next_xid = 0;
         }
         self.connection.name = (client as u64) << 32 | self.attached;

@@ -98,13 +98,8 @@ impl Client {
             50..65 => Request::Sync { path: path() },
             _ => Request::SetData { path: path(), data: Some(b"moved"), version: -1 },
         };
-        let counter = if self.behaviour.generation.has_xids_per_connection {
-            &mut self.abandoned_xid
-        } else {
-            &mut self.next_xid
-        };
-        *counter += 1;
-        let xid = *counter as i32;
+        self.abandoned_xid += 1;
+        let xid = self.abandoned_xid as i32;
         let mut frame = Vec::from(xid.to_be_bytes());
         frame.extend_from_slice(&request.op().to_be_bytes());
         request.encode_body(&mut frame);

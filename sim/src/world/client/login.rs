@@ -3,25 +3,19 @@
 mod response;
 
 use quorate_core::error::ErrorCode;
-use quorate_core::ids::LinkId;
-use quorate_core::sasl::{Account, Answer, CredentialStore, Nonce, NonceGenerator, Realm, Side, Step, Token};
 use quorate_core::wire::client::Request;
 
 use super::{Client, ClientCtx};
 use crate::model::{LOGINS, sasl};
-use crate::spec::{RunSettings, RunSpec};
+use crate::spec::RunSpec;
 use response::Response;
 
-/// The probability, per thousand, that a client authenticates as an unknown user.
-const UNKNOWN_USER_PERMILLE: u64 = 30;
 /// The probability, per thousand, that a client that forges tokens does so.
 const FORGED_TOKEN_PERMILLE: u64 = 200;
 /// The probability, per thousand, that a client with quirks sends a valid response in an unusual form.
 const UNUSUAL_TOKEN_PERMILLE: u64 = 500;
 /// The number of [`LOGINS`] that clients use as a rule.
 const USUAL_LOGINS: usize = 3;
-/// What a forger sends in place of its proof: nothing, an empty one, a short one, or a guess.
-const FORGED_PROOFS: [&str; 4] = ["", "response=", "response=0", "response=00000000000000000000000000000000"];
 /// The probability, per thousand, that a client with quirks sends a request right behind its response.
 const PIPELINED_PERMILLE: u64 = 300;
 /// The number of wrong passwords that a client tries in a row. A server delays the last refusals by 100 and 200 ms.
@@ -32,9 +26,9 @@ const GUESSER_TIMEOUT: u64 = 600_000;
 const GUESSING_TICKS: u64 = 35;
 
 /// Returns how many wrong passwords a client tries before its own. Runs that check delays have no such client.
-pub(super) fn guesses(spec: &RunSpec, settings: &RunSettings, number: usize) -> u32 {
+pub(super) fn guesses(spec: &RunSpec, number: usize) -> u32 {
     let is_timed = spec.checks.service || spec.limits.turn_work > 0 || !spec.limits.rate_limits.is_empty();
-    let may_guess = settings.generation.has_own_sasl_client && spec.topology.forged_tokens && spec.faults.client_quirks;
+    let may_guess = spec.topology.forged_tokens && spec.faults.client_quirks;
     if may_guess && !is_timed && number == 1 { GUESSES } else { 0 }
 }
 
@@ -45,7 +39,7 @@ pub(super) enum SaslState {
     #[default]
     None,
     /// The client is waiting for the server's challenge.
-    Begun(Nonce),
+    Begun,
     /// The client has responded to the challenge and is waiting for the result.
     Answered,
 }
@@ -58,8 +52,9 @@ impl SaslState {
 
 impl Client {
     pub(super) fn start_sasl(&mut self, ctx: &mut ClientCtx<'_, '_>) {
-        let nonce = NonceGenerator::new(self.behaviour.rng.any(), 2).next_one();
-        self.connection.login = SaslState::Begun(nonce);
+        // Stored runs depend on the number of draws.
+        self.behaviour.rng.any();
+        self.connection.login = SaslState::Begun;
         self.send_token(&[], ctx);
     }
 
@@ -71,14 +66,13 @@ impl Client {
     /// Handles a SASL token from the server. `None` means that authentication was rejected.
     pub(super) fn on_sasl_token(&mut self, token: Option<&[u8]>, err: ErrorCode, ctx: &mut ClientCtx<'_, '_>) {
         let login = std::mem::take(&mut self.connection.login);
-        let (SaslState::Begun(nonce), Some(challenge)) = (&login, token) else {
+        let (SaslState::Begun, Some(challenge)) = (&login, token) else {
             if self.agenda.guessed_at.is_some() {
                 // A connection has only one attempt, even if it stays open.
                 return self.disconnect(ctx);
             }
             if login.is_in_progress() && err == ErrorCode::Ok {
-                if self.behaviour.generation.sends_digest_after_sasl && self.behaviour.credentials.contains(&"super:s")
-                {
+                if self.behaviour.credentials.contains(&"super:s") {
                     self.send_digest("super:s", ctx);
                 }
                 self.on_authenticated(ctx);
@@ -88,28 +82,10 @@ impl Client {
         let credential = self.behaviour.credentials.first().copied().unwrap_or("guest");
         let name = credential.split(':').next().unwrap_or_default();
         let login = LOGINS[..USUAL_LOGINS].iter().find(|(known, _)| *known == name);
-        let (name, password) = login.copied().unwrap_or(("guest", ""));
-        if self.behaviour.generation.has_own_sasl_client {
-            return self.respond(challenge, (name, password), ctx);
-        }
-        let name =
-            if self.behaviour.quirks && self.behaviour.rng.permille(UNKNOWN_USER_PERMILLE) { "mallory" } else { name };
-        let store =
-            CredentialStore { own: Some(Account::new(Realm::CLIENT, name, password)), ..CredentialStore::default() };
-        let token = Token(challenge.to_vec().into());
-        let step = Step { link: LinkId(0), side: Side::Initiator, nonce: *nonce, before: None, token };
-        let Answer::Continue(answer) = store.answer(&step) else {
-            return self.report_malformed("C3", "the server sent an invalid SASL challenge", ctx);
-        };
-        self.connection.login = SaslState::Answered;
-        if self.behaviour.forges_tokens && self.behaviour.rng.permille(FORGED_TOKEN_PERMILLE) {
-            let proof = FORGED_PROOFS[self.behaviour.rng.index(FORGED_PROOFS.len())];
-            return self.send_token(&with_proof(&answer.0, proof), ctx);
-        }
-        self.send_token(&answer.0, ctx);
+        self.respond(challenge, login.copied().unwrap_or(("guest", "")), ctx);
     }
 
-    /// Responds to a challenge without the core's help.
+    /// Responds to a challenge without the core's help, so that the two check each other.
     fn respond(&mut self, challenge: &[u8], login: (&'static str, &'static str), ctx: &mut ClientCtx<'_, '_>) {
         let Some(nonce) = sasl::nonce_of(challenge) else {
             return self.report_malformed("C3", "the server sent an invalid SASL challenge", ctx);
@@ -143,11 +119,4 @@ impl Client {
             self.send_request(xid, &Request::WhoAmI, ctx);
         }
     }
-}
-
-/// Returns a DIGEST-MD5 response in which `proof` replaces the field that proves knowledge of the password.
-fn with_proof(token: &[u8], proof: &str) -> Vec<u8> {
-    let text = String::from_utf8_lossy(token);
-    let fields = text.split(',').map(|field| if field.starts_with("response=") { proof } else { field });
-    fields.filter(|field| !field.is_empty()).collect::<Vec<_>>().join(",").into_bytes()
 }

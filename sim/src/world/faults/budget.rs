@@ -10,7 +10,7 @@ use crate::base::names::host_name;
 use crate::base::rng::{Purpose, Stream};
 use crate::check::observe::{DiskFault, Obs};
 use crate::spec::quorum::Quorum;
-use crate::spec::{Budget, Generation, RunSpec};
+use crate::spec::{Budget, RunSpec};
 use crate::world::World;
 use crate::world::node::Node;
 
@@ -50,7 +50,7 @@ impl CorruptionTargets {
         let (zookeepers, sizes) = (&spec.topology.zookeeper, &spec.topology.scaling);
         if !zookeepers.is_empty() || !sizes.is_empty() {
             // ZooKeeper cannot say that it has lost data, and one or two servers have no copy to spare.
-            let has_spare = Generation::of(spec.generator()).damages_any_ensemble && sizes.iter().all(|size| *size > 2);
+            let has_spare = sizes.iter().all(|size| *size > 2);
             victims.retain(|n| has_spare && !zookeepers.contains(&host_name(*n)));
             victims.truncate(1);
         }
@@ -88,7 +88,7 @@ impl World<'_> {
             let durable = self.nodes[node].ground_truth.durable;
             let has_all = |n: usize| !self.has_damaged_disk(n) && self.nodes[n].ground_truth.durable >= durable;
             let is_redundant = durable > Zxid::ZERO && (0..self.nodes.len()).all(has_all);
-            return self.settings.generation.damages_any_ensemble && is_redundant;
+            return is_redundant;
         }
         let quorum = Quorum::of(&self.spec.topology);
         let has = |n: usize| {
@@ -146,9 +146,7 @@ impl World<'_> {
             let allowed = &self.faults.allowed;
             let has_spare = !self.spec.topology.reconfig && allowed.good_copy.is_none() && !allowed.victims.is_empty();
             let may_lose = has_spare || allowed.victims.contains(&n);
-            let is_shown = if !self.settings.generation.trusts_recovery {
-                disk.attests(durable)
-            } else if disk.has_history() {
+            let is_shown = if disk.has_history() {
                 !disk.hides_loss(durable)
             } else {
                 (truth.wiped, truth.corrupt, truth.is_repairable) = (true, false, true);
@@ -188,11 +186,10 @@ impl World<'_> {
         let lacks = |node: &Node| damaged(node) || (forgets && node.ground_truth.durable == Zxid::ZERO);
         let quorum = Quorum::of(&self.spec.topology);
         let has_fixed_voters = !self.spec.topology.reconfig && self.spec.topology.scaling.is_empty();
-        let counts_empty = has_fixed_voters && self.settings.generation.counts_empty_voters;
         // Generated faults respect the budget, but faults from a scenario file or a minimised run may not.
         let within_budget = match self.spec.disk.budget {
             Budget::Unlimited => quorum.is_quorum(|n| !lacks(&voting[n])),
-            Budget::GoodQuorum if counts_empty => quorum.is_quorum(|n| !lacks(&voting[n])),
+            Budget::GoodQuorum if has_fixed_voters => quorum.is_quorum(|n| !lacks(&voting[n])),
             Budget::GoodQuorum => quorum.is_quorum(|n| !damaged(&voting[n])),
             Budget::OneGoodCopy => true,
         };

@@ -246,7 +246,7 @@ const fn has_duration(fault: Fault) -> bool {
     !matches!(
         fault,
         Fault::Heal
-            | Fault::Stop
+            | Fault::RestartIfRunning
             | Fault::HandOver
             | Fault::Cut { .. }
             | Fault::HalfOpen { .. }

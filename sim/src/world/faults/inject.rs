@@ -130,10 +130,10 @@ impl World<'_> {
             Fault::Kill { .. } => return self.down(n, Down::Kill),
             Fault::Pause => return self.pause(n, false),
             Fault::Suspend => return self.pause(n, true),
-            Fault::Stop | Fault::HandOver => {
+            Fault::RestartIfRunning | Fault::HandOver => {
                 let reaches = node.is_up() && !node.paused;
                 // Defer the command, because the server's own step may have triggered this fault.
-                let (incarnation, stop) = (node.incarnation, fault == Fault::Stop);
+                let (incarnation, stop) = (node.incarnation, fault == Fault::RestartIfRunning);
                 self.queue.push(now, SimEvent::Command { node: n as u32, incarnation, stop });
                 return reaches;
             }

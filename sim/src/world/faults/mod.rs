@@ -100,7 +100,7 @@ impl FaultState {
     pub(crate) fn new(spec: &RunSpec) -> Self {
         let mut generators = spec.faults.generate.clone();
         if spec.faults.swarm {
-            generators.extend(crate::spec::generate::swarm(spec));
+            generators.extend(spec.swarm());
         }
         // Each generator has its own random stream, so adding or removing one does not affect the others.
         let mut same: BTreeMap<String, u64> = BTreeMap::new();

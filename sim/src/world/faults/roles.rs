@@ -8,7 +8,7 @@ use quorate_core::tree::NodeRef;
 
 use crate::base::names::hosts;
 use crate::base::time::Micros;
-use crate::spec::{At, FaultKind, FaultSpec, HOLDER, Host};
+use crate::spec::{At, FaultKind, FaultSpec, Host};
 use crate::world::World;
 use crate::world::application::stable_prefix;
 use crate::world::queue::SimEvent;
@@ -136,11 +136,10 @@ impl World<'_> {
             Some(list)
         };
         let (mut node, from, to) = (side(&fault.node)?, side(&fault.from)?, side(&fault.to)?);
-        if let Some(path) = &fault.owner {
-            node = match path.strip_prefix(HOLDER) {
-                Some(path) => vec![client_host(self.holder(path)?)],
-                None => self.owners(path)?,
-            };
+        if let Some(path) = &fault.holder {
+            node = vec![client_host(self.holder(path)?)];
+        } else if let Some(path) = &fault.owner {
+            node = self.owners(path)?;
         }
         let named: Vec<Host> = from.iter().chain(&to).copied().collect();
         let finish = |list: Vec<Host>| {
@@ -161,7 +160,7 @@ impl World<'_> {
             return None;
         }
         self.faults.roles.chosen.extend(chosen);
-        Some(FaultSpec { node, from, to, owner: None, ..fault })
+        Some(FaultSpec { node, from, to, owner: None, holder: None, ..fault })
     }
 
     /// Returns the hosts that `host` stands for in a fault of this kind. `rest` is left to the caller.

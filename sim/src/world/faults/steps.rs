@@ -16,17 +16,17 @@ use crate::world::queue::SimEvent;
 const TEAR_WAIT_US: Micros = 1_000_000;
 
 impl World<'_> {
-    /// Applies a fault of one of the [`crate::spec::STEP_KINDS`]. Returns `false` if it found no target.
+    /// Applies a fault of a kind that no seed generates. Returns `false` if it found no target.
     pub(super) fn apply_step(&mut self, f: &FaultSpec, node: Option<usize>) -> bool {
         match (f.fault(), node) {
             (Fault::TornWrite, Some(n)) => self.down(n, Down::PowerCut),
             (Fault::Shutdown, Some(n)) => {
-                let reached = self.apply_node_fault(f.id, n, Fault::Stop);
+                let reached = self.apply_node_fault(f.id, n, Fault::RestartIfRunning);
                 self.nodes[n].active_faults.stays_down |= reached;
                 reached
             }
             (Fault::Restart, Some(n)) => {
-                let fault = if self.nodes[n].is_up() { Fault::Stop } else { Fault::Start };
+                let fault = if self.nodes[n].is_up() { Fault::RestartIfRunning } else { Fault::Start };
                 self.apply_node_fault(f.id, n, fault)
             }
             (Fault::Standalone, Some(n)) => {

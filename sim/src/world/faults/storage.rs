@@ -61,17 +61,13 @@ impl World<'_> {
                 }
                 self.down(n, Down::Kill);
                 let after = self.nodes[n].ground_truth.durable.0;
-                let what = self.nodes[n].disk.create_leftovers(
-                    after,
-                    self.settings.generation.spares_installs,
-                    &mut rng(choice),
-                );
+                let what = self.nodes[n].disk.create_leftovers(after, &mut rng(choice));
                 self.journal.note_of(n, format_args!("leftover files: {what}"));
                 return true;
             }
             Fault::Restore => {
                 let Some(copy) = self.nodes[n].backup.take() else { return false };
-                let has_records = self.keeps_own_files(n) && self.settings.generation.trusts_recovery;
+                let has_records = self.keeps_own_files(n);
                 self.replace_disk(n, |disk| disk.restore(copy));
                 // The watermark lags behind the log, so it does not show the loss of the last few transactions.
                 if !(has_records && self.nodes[n].disk.shows_lost_end()) {
@@ -107,7 +103,7 @@ impl World<'_> {
         let node = &mut self.nodes[n];
         // A file that vanishes during recovery stops the server, as it does before.
         node.server().filter(|peer| peer.role() != Role::Recovering)?;
-        let what = node.disk.lose_files(stream, self.settings.loses_logs == Some(true))?;
+        let what = node.disk.lose_files(stream, self.spec.settings.loses_logs == Some(true))?;
         let truth = &mut node.ground_truth;
         truth.lost_files_at = Some(truth.durable);
         Some(what)
@@ -130,10 +126,9 @@ impl World<'_> {
     fn spared(&self, n: usize) -> impl Fn(&str) -> bool + use<> {
         let other =
             self.nodes[n].ground_truth.corrupt_epoch_file.filter(|_| self.spec.disk.budget != Budget::Unlimited);
-        let spares_lineage = !self.settings.generation.corrupts_lineage;
         move |file| {
             let at = EPOCH_FILES.iter().position(|f| file.starts_with(f));
-            (other.is_some() && at.is_some() && at != other) || (spares_lineage && SimDisk::is_lineage(file))
+            other.is_some() && at.is_some() && at != other
         }
     }
 

@@ -33,7 +33,7 @@ impl World<'_> {
             }
             Fault::PacketLoss { permille } => {
                 // Only a production run compares pauses, and so needs the losses to end with the fault.
-                let hold_ms = f.hold_ms.filter(|_| self.settings.is_production());
+                let hold_ms = f.hold_ms.filter(|_| self.spec.settings.is_production());
                 let until = hold_ms.map_or(u64::MAX, |ms| self.now + ms.unsigned_abs() * 1000);
                 let slow = |from, to| Slow { id, from, to, how: Delay::Retransmit { permille, until } };
                 self.net.slow.extend([slow(from.clone(), to.clone()), slow(to, from)]);

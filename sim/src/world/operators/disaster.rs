@@ -11,7 +11,7 @@ use crate::check::observe::Down;
 use crate::spec::FaultKind;
 use crate::spec::latency::is_within;
 use crate::world::World;
-use crate::world::healing::{SLOWEST_ROUND_TRIP_TICKS, Stage};
+use crate::world::healing::SLOWEST_ROUND_TRIP_TICKS;
 use crate::world::hook::Moment;
 
 /// The faults after which no procedure is promised to work, because servers may have exchanged anything.
@@ -61,9 +61,7 @@ impl World<'_> {
     /// Takes the operator's next step towards an ensemble in which every server serves. Returns whether to wait for it.
     pub(in crate::world) fn recover_from_disaster(&mut self) -> bool {
         let is_byzantine = self.faults.injected.iter().any(|fault| BYZANTINE_FAULTS.contains(&fault.kind));
-        let is_expected = self.settings.verifies_claims(self.spec)
-            && self.spec.checks.liveness
-            && is_within(self.spec, SLOWEST_ROUND_TRIP_TICKS);
+        let is_expected = self.spec.checks.liveness && is_within(self.spec, SLOWEST_ROUND_TRIP_TICKS);
         if !is_expected || is_byzantine || self.spec.topology.impostor {
             return false;
         }
@@ -87,7 +85,7 @@ impl World<'_> {
             self.operators.disaster.acted_at = Some(self.now);
             return true;
         }
-        if self.now < acted_at + self.recovery_time(Stage::Sync) {
+        if self.now < acted_at + self.recovery_time() {
             return true;
         }
         if !all.iter().all(has_started) {

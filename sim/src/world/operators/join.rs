@@ -12,7 +12,7 @@ use crate::base::time::Micros;
 use crate::check::fact::Origin;
 use crate::check::observe::Down;
 use crate::spec::quorum::Quorum;
-use crate::spec::{Fault, RunSettings, RunSpec};
+use crate::spec::{Fault, RunSpec};
 use crate::world::World;
 use crate::world::queue::SimEvent;
 
@@ -58,8 +58,8 @@ pub(crate) struct Orchestrator {
 }
 
 impl Orchestrator {
-    pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Option<Self> {
-        let first = *spec.topology.scaling.first().filter(|_| settings.joins(spec))? as usize;
+    pub(super) fn new(spec: &RunSpec) -> Option<Self> {
+        let first = *spec.topology.scaling.first().filter(|_| spec.joins())? as usize;
         let servers = (0..spec.servers()).map(|n| Server { is_released: n >= first, ..Server::default() }).collect();
         let stream = Stream::new(spec.seed, Purpose::Join, 0);
         Some(Self { position: 0, servers, proposed: Vec::new(), version: 0, stream })
@@ -92,7 +92,7 @@ impl World<'_> {
 
     /// Returns the position of the size that was desired at this time of the fault period.
     fn position_at(&self, at: Micros) -> usize {
-        let interval = self.settings.join_resize.map(micros).unwrap_or(self.ticks(RESIZE_TICKS));
+        let interval = self.spec.settings.join_resize.map(micros).unwrap_or(self.ticks(RESIZE_TICKS));
         ((at / interval) as usize).min(self.spec.topology.scaling.len() - 1)
     }
 
@@ -108,7 +108,8 @@ impl World<'_> {
         }
         let mut happens =
             |permille: Option<i64>| !is_over && orchestrator.stream.permille(permille.unwrap_or(0) as u64);
-        let (evicts, loses_disks) = (happens(self.settings.join_evictions), happens(self.settings.join_lost_disks));
+        let (evicts, loses_disks) =
+            (happens(self.spec.settings.join_evictions), happens(self.spec.settings.join_lost_disks));
         let evicted = evicts.then(|| orchestrator.stream.index(self.nodes.len()));
         if loses_disks {
             self.lose_disks();
@@ -118,7 +119,7 @@ impl World<'_> {
 
     /// Starts server `n` if it is desired again, tells it the size, and stops it if that is due.
     fn attend_to(&mut self, n: usize, is_evicted: bool) {
-        let lag = self.settings.join_stale.map(micros).filter(|_| !self.faults.over);
+        let lag = self.spec.settings.join_stale.map(micros).filter(|_| !self.faults.over);
         let Some(Orchestrator { stream, .. }) = &mut self.operators.orchestrator else { return };
         let (age, fails) =
             lag.map_or((0, false), |lag| (stream.between(0, lag), stream.permille(FAILED_READ_PERMILLE)));
@@ -159,7 +160,7 @@ impl World<'_> {
     /// Wipes one or two disks. One server keeps all transactions, which nothing could recover otherwise. It is a
     /// voter, and is within every size that can still be read. It is often late, too.
     fn lose_disks(&mut self) {
-        let oldest = self.position_at(self.now.saturating_sub(self.settings.join_stale.map(micros).unwrap_or(0)));
+        let oldest = self.position_at(self.now.saturating_sub(self.spec.settings.join_stale.map(micros).unwrap_or(0)));
         let smallest = self.spec.topology.scaling[oldest..].iter().min().map_or(0, |size| *size as usize);
         let newest = self.nodes.iter().map(|node| node.ground_truth.durable).max().filter(|zxid| *zxid > Zxid::ZERO);
         let (tick, voters) = (self.ticks(1), &self.voters);

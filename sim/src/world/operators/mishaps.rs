@@ -21,7 +21,7 @@ use crate::base::rng::{Purpose, Stream};
 use crate::base::time::Micros;
 use crate::check::observe::Verdict;
 use crate::disk::SimDisk;
-use crate::spec::{RunSettings, RunSpec};
+use crate::spec::RunSpec;
 use crate::world::World;
 use crate::world::hook::Moment;
 use crate::world::queue::SimEvent;
@@ -79,8 +79,8 @@ pub(crate) struct Fleet {
 }
 
 impl Fleet {
-    pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Option<Box<Self>> {
-        let mishaps = settings.operator_mishaps.filter(|_| RunSettings::suits_operator(spec, NEIGHBOUR.end))?;
+    pub(super) fn new(spec: &RunSpec) -> Option<Box<Self>> {
+        let mishaps = spec.settings.operator_mishaps.filter(|_| spec.suits_operator(NEIGHBOUR.end))?;
         let mut stream = Stream::new(spec.seed, Purpose::Join, 4);
         let plan = plan::draw(&mut stream, mishaps);
         Some(Box::new(Self {

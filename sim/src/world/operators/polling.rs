@@ -11,6 +11,9 @@ use crate::world::queue::SimEvent;
 /// A word that is always allowed, one that is refused, and the one that has an argument.
 const WORDS: [&[u8]; 3] = [b"srvr", b"dump", b"stmk\0\0\0\0\0\0\0\x01"];
 
+/// One poll in this many is followed by each kind of command.
+const POLLS_PER_COMMAND: u64 = 20;
+
 /// The state of the operator.
 #[derive(Debug)]
 pub(super) struct Poller {
@@ -39,7 +42,7 @@ impl World<'_> {
     }
 
     fn send_harmless_command(&mut self, n: usize) {
-        let command = match self.operators.poller.stream.below(self.settings.generation.polls_per_command) {
+        let command = match self.operators.poller.stream.below(POLLS_PER_COMMAND) {
             0 => AdminCommand::Snapshot,
             1 => AdminCommand::ResetStats,
             2 => AdminCommand::ResetConnectionStats,
@@ -49,9 +52,7 @@ impl World<'_> {
                 return self.send_external(n, n, Port::Client, word);
             }
             4 => return self.show(&Moment::Inspected(n)),
-            5 | 6 if self.settings.generation.sends_sync_commands && !self.mixed.zookeepers.contains(&n) => {
-                AdminCommand::Sync
-            }
+            5 | 6 if !self.mixed.zookeepers.contains(&n) => AdminCommand::Sync,
             _ => return,
         };
         self.step(n, Input::Admin(command.clone()));

@@ -19,7 +19,7 @@ use super::errand::{Errand, Task};
 use crate::base::rng::{Purpose, Stream};
 use crate::base::time::Micros;
 use crate::check::observe::Down;
-use crate::spec::{RunSettings, RunSpec, setup};
+use crate::spec::{RunSpec, setup};
 use crate::world::World;
 use crate::world::hook::Moment;
 use crate::world::queue::SimEvent;
@@ -75,8 +75,8 @@ pub(crate) struct Site {
 }
 
 impl Site {
-    pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Option<Box<Self>> {
-        let steps_left = settings.operator_steps.filter(|_| RunSettings::suits_operator(spec, 5))?;
+    pub(super) fn new(spec: &RunSpec) -> Option<Box<Self>> {
+        let steps_left = spec.settings.operator_steps.filter(|_| spec.suits_operator(5))?;
         let mut stream = Stream::new(spec.seed, Purpose::Join, 2);
         let machine = Machine { deployment: None, is_stale: false, leaving: None, may_stop: false, waits: None };
         let (size, plan) = steps::beginning(&mut stream);

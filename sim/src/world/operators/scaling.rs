@@ -9,14 +9,14 @@ use quorate_core::config::{Configuration, Ensemble};
 use crate::base::time::Micros;
 use crate::check::fact::Origin;
 use crate::check::observe::{Down, Obs};
+use crate::spec::RunSpec;
 use crate::spec::quorum::Quorum;
-use crate::spec::{RunSettings, RunSpec};
 use crate::world::World;
 use crate::world::queue::SimEvent;
 
-/// The ticks that the operator waits between two sizes, and for a restarted server to serve.
+/// The ticks that the operator waits for a restarted server to serve.
 const WAIT_TICKS: i64 = 15;
-/// The wait between two sizes from generator 2 on, whose runs are short.
+/// The ticks that the operator waits between two sizes.
 const PAUSE_TICKS: i64 = 4;
 
 /// The progress of the operator. A size of `n` means the list of the first `n` servers.
@@ -36,9 +36,9 @@ pub(in crate::world) struct Scaling {
 }
 
 impl Scaling {
-    pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Option<Self> {
+    pub(super) fn new(spec: &RunSpec) -> Option<Self> {
         let mut later: VecDeque<usize> = spec.topology.scaling.iter().map(|size| *size as usize).collect();
-        let from = later.pop_front().filter(|_| !settings.joins(spec))?;
+        let from = later.pop_front().filter(|_| !spec.joins())?;
         let files: Vec<usize> = (0..spec.servers()).map(|n| if n < from { from } else { 0 }).collect();
         Some(Self { from, to: from, later, running: files.clone(), files, acted_at: 0 })
     }
@@ -78,9 +78,7 @@ impl World<'_> {
         let all_serve = (0..to).all(|n| self.serves(n));
         let is_waiting = waited < self.ticks(WAIT_TICKS);
         if from == to {
-            if all_serve
-                && (!is_waiting || (self.settings.generation.scales_promptly && waited >= self.ticks(PAUSE_TICKS)))
-            {
+            if all_serve && (!is_waiting || waited >= self.ticks(PAUSE_TICKS)) {
                 self.begin_step();
             }
         } else if all_serve || !is_waiting {

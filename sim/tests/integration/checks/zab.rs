@@ -6,7 +6,7 @@ use quorate_core::event::{Event, Health, Role};
 use quorate_core::ids::{LinkId, Sid, Zxid};
 use quorate_sim::check::Checks;
 use quorate_sim::model::Model;
-use quorate_sim::spec::{At, FaultKind, FaultSpec, HealedQuorum, RunSpec};
+use quorate_sim::spec::{At, FaultKind, FaultSpec, HealedQuorum};
 use quorate_sim::{Obs, Options, Verdict};
 
 use crate::checks::durability::acknowledged;
@@ -240,7 +240,7 @@ fn l3_and_l7_liveness_after_healing() {
 #[test]
 fn l6_old_files_are_not_purged() {
     let kept = |purge_ticks| {
-        let mut spec = RunSpec { seed: 1, ..RunSpec::default() };
+        let mut spec = crate::support::swarm(1);
         spec.faults.swarm = false;
         spec.timing.fault_ticks = 20;
         spec.timing.snap_count = 8;

@@ -80,7 +80,7 @@ impl Reports {
             Step::Action(Action::Event(event), _) => self.on_event(peer, event, now(), is_trusted, rulebook),
             Step::Received(..) => self.won_at = None,
             // With `--join`, a vote may come from another ensemble, and not count.
-            Step::TurnEnded if std::mem::take(&mut self.has_news) && !world.settings.joins(world.spec) => {
+            Step::TurnEnded if std::mem::take(&mut self.has_news) && !world.spec.joins() => {
                 self.check_progress(peer, now(), is_trusted, rulebook);
             }
             _ => {}

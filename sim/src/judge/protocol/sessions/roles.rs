@@ -270,7 +270,7 @@ impl Roles {
             && self.looking_since.take_if(|since| now - *since >= read_only_delay(cx)).is_some()
         {
             let history = cx.peer.history_status();
-            let is_joining = cx.world.settings.joins(cx.world.spec) && history.health == Health::Empty;
+            let is_joining = cx.world.spec.joins() && history.health == Health::Empty;
             let is_in_doubt = !cx.peer.conflicts(cx.clock()).is_empty() || history.awaits.is_some() || is_joining;
             cx.rulebook.require(Rule::ReadOnly, is_in_doubt, || "the server does not enter read-only mode".into());
         }

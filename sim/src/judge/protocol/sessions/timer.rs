@@ -80,7 +80,8 @@ impl Timer {
     /// Allows for silence under the previous leader, and for the timeout that it had on record.
     pub(super) fn may_resume(&mut self, cx: &Context<'_, '_>) {
         // A learner that has restarted may have granted more than this server would.
-        let longest = cx.world.settings.restart_session_timeout.unwrap_or(0).max(cx.world.spec.timing.session_ms[1]);
+        let longest =
+            cx.world.spec.settings.restart_session_timeout.unwrap_or(0).max(cx.world.spec.timing.session_ms[1]);
         self.timeouts.1 = self.timeouts.1.max(cx.peer.config().timing.max_session_ms).max(longest);
         self.earliest = self.earliest.min(next_tick(cx.input.now, cx));
         self.may_restart(cx);

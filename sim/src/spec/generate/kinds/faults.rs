@@ -44,7 +44,7 @@ const RANDOM: &[(K, u64, u64)] = &[
     (K::Leftovers, 2, 1),
     (K::Suspend, 2, 1),
     (K::LateTimers, 2, 1),
-    (K::Stop, 7, 1),
+    (K::RestartIfRunning, 7, 1),
     (K::HandOver, 9, 2),
 ];
 
@@ -229,7 +229,7 @@ impl Plan<'_> {
             2 => on(Fault::KILL),
             3 => on(Fault::SlowDisk { factor: self.s.log_between(8, 2000) }),
             4 => on(Fault::DiskError { effect: None, times: 1 }),
-            5 => FaultSpec { hold_ms: None, ..on(Fault::Stop) },
+            5 => FaultSpec { hold_ms: None, ..on(Fault::RestartIfRunning) },
             6 => FaultSpec { hold_ms: None, ..on(Fault::HandOver) },
             7 => outgoing(Fault::Partition),
             8 | 9 => outgoing(Fault::OneWay),

@@ -39,7 +39,7 @@ pub(super) fn shape(s: &mut Stream, spec: &mut RunSpec) {
             let to = Some(host_name(s.index(spec.topology.voters as usize)));
             FaultSpec { to, ..FaultSpec::of(1, at.clone(), Fault::TransferLeader) }
         }
-        12..15 => command(Fault::Stop, either),
+        12..15 => command(Fault::RestartIfRunning, either),
         15 => lasting(Fault::SlowDisk { factor: s.log_between(50, 100_000) }, Host::Follower),
         16 | 17 => {
             fill_queues(s, spec);

@@ -242,7 +242,10 @@ impl Plan<'_> {
 
     /// The leader is told to stop while it is stopping.
     fn stop_twice(&mut self, at: &At) {
-        let stop = |at, host: Host| FaultSpec { node: Some(host.to_string()), ..FaultSpec::of(0, at, Fault::Stop) };
+        let stop = |at, host: Host| FaultSpec {
+            node: Some(host.to_string()),
+            ..FaultSpec::of(0, at, Fault::RestartIfRunning)
+        };
         let after = self.list(stop(at.clone(), Host::Leader));
         self.list(stop(At::After { after, ticks: 0 }, Host::OldLeader));
     }

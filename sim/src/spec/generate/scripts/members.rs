@@ -2,13 +2,12 @@
 
 use crate::base::names::{host_name, names};
 use crate::base::rng::{Purpose, Stream};
-use crate::spec::catalogue::NEWER_DRAWS;
 use crate::spec::effect::Effect;
 use crate::spec::generate::boost_ops;
 use crate::spec::{At, Budget, Dist, ExplicitOp, FaultKind, FaultSpec, HealedQuorum, RunSpec, When};
 
 /// Enables reconfiguration, and disables the features that assume a fixed set of voters.
-pub(in crate::spec::generate) fn enable_reconfiguration(seed: u64, s: &mut Stream, spec: &mut RunSpec) {
+fn enable_reconfiguration(s: &mut Stream, spec: &mut RunSpec) {
     let top = &mut spec.topology;
     top.reconfig = true;
     top.super_digest = true;
@@ -16,7 +15,6 @@ pub(in crate::spec::generate) fn enable_reconfiguration(seed: u64, s: &mut Strea
     top.groups.clear();
     top.weights.clear();
     top.initial.clear();
-    top.next_files = seed >= NEWER_DRAWS && Stream::new(seed, Purpose::Spec, 67).permille(250);
     top.voters = [3, 3, 3, 5][s.index(4)];
     top.observers = s.between(1, 3) as u32;
     spec.disk.budget = Budget::GoodQuorum;
@@ -264,7 +262,7 @@ pub(in crate::spec::generate) fn shrink_quorum_during_sync(s: &mut Stream, spec:
 /// a transaction, and dies again. The old voters crash before they learn of the activation.
 pub(in crate::spec::generate) fn unlogged_activation(s: &mut Stream, spec: &mut RunSpec) {
     const PROPOSES: u32 = 10;
-    enable_reconfiguration(spec.seed, s, spec);
+    enable_reconfiguration(s, spec);
     let topology = &mut spec.topology;
     topology.voters = 3;
     topology.observers = 2;

@@ -9,7 +9,7 @@ use crate::world::World;
 pub(super) fn wipe_first(world: &mut World<'_>, r: &mut RunningSchedule) -> Option<Next> {
     r.victim = world.pick_corruptible(&mut r.stream).filter(|v| world.may_wipe(*v))?;
     world.on(Fault::Wipe, r.victim, r.hold_ms);
-    next(r.hold_ms + r.pause(world, 10, 100), wipe_second)
+    next(r.hold_ms + r.pause(10, 100), wipe_second)
 }
 
 /// Wipes a second server, if the first has fully resynced.
@@ -24,7 +24,7 @@ fn wipe_second(world: &mut World<'_>, r: &mut RunningSchedule) -> Option<Next> {
 /// Backs up a server's disk.
 pub(super) fn back_up(world: &mut World<'_>, r: &mut RunningSchedule) -> Option<Next> {
     world.on(Fault::Backup, r.victim, 0);
-    next(r.hold_ms + r.pause(world, 10, 100), restore)
+    next(r.hold_ms + r.pause(10, 100), restore)
 }
 
 /// Restarts the server with its disk restored from the backup.
@@ -46,7 +46,7 @@ fn fail_truncation(world: &mut World<'_>, r: &mut RunningSchedule) -> Option<Nex
     let effect = Some(r.stream.pick(&[Effect::Truncate, Effect::Truncate, Effect::Truncate, Effect::Unlink])?);
     world.on(Fault::POWER_CUT, r.victim, down);
     world.on(Fault::DiskError { effect, times: 1 }, r.victim, 0);
-    next(down + r.pause(world, 10, 40), start_again)
+    next(down + r.pause(10, 40), start_again)
 }
 
 /// Restarts the server with the files that the failed truncation left.
@@ -61,7 +61,7 @@ pub(super) fn corrupt_snapshots(world: &mut World<'_>, r: &mut RunningSchedule) 
     let hold_ms = r.few_ticks();
     let newest = r.stream.between(2, 4) as usize;
     world.on(Fault::LoseSnapshots { newest, unreadable: true }, r.victim, hold_ms);
-    next(r.pause(world, 5, 60), kill)
+    next(r.pause(5, 60), kill)
 }
 
 /// Restarts the server again after it has run for a while.

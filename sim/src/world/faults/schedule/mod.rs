@@ -57,9 +57,9 @@ impl RunningSchedule {
         self.stream.between(low, high) as i64 * self.tick_ms
     }
 
-    /// Returns a random wait in which the ensemble works undisturbed.
-    fn pause(&mut self, world: &World<'_>, low: u64, high: u64) -> i64 {
-        self.ticks(low, high) / world.settings.generation.schedule_pause_divisor
+    /// Returns a random wait in which the ensemble works undisturbed. Runs are short, so it is a quarter of these ticks.
+    fn pause(&mut self, low: u64, high: u64) -> i64 {
+        self.ticks(low, high) / 4
     }
 
     /// Picks a power loss with a probability of `cuts_permille` per thousand, and a kill otherwise.
@@ -108,7 +108,7 @@ impl World<'_> {
         let victim = f.node.as_deref().and_then(server).filter(|n| *n < self.nodes.len());
         let victim = victim.unwrap_or_else(|| stream.index(self.nodes.len()));
         // The stages assume a syncLimit of five ticks.
-        let pace = if self.settings.generation.paces_schedules { self.spec.timing.sync_limit.min(5) } else { 5 };
+        let pace = self.spec.timing.sync_limit.min(5);
         let tick_ms = (self.spec.timing.tick_ms * pace / 5).max(1);
         let hold_ms = f.hold_ms.unwrap_or(10 * tick_ms).max(1);
         *self.faults.begun.entry(schedule.name()).or_default() += 1;

@@ -13,7 +13,7 @@ pub(super) fn restart_one(world: &mut World<'_>, r: &mut RunningSchedule) -> Opt
     }
     let fault = if r.stream.permille(500) { Fault::POWER_CUT } else { Fault::KILL };
     world.on(fault, (r.victim + turn) % servers, r.few_ticks());
-    next(r.few_ticks() + r.pause(world, 0, 30), restart_one)
+    next(r.few_ticks() + r.pause(0, 30), restart_one)
 }
 
 /// Crashes a server repeatedly during its recovery.
