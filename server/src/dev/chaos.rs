@@ -177,7 +177,6 @@ pub(super) fn scenario(name: &str, options: &Dev, duration: Duration, steps: &[S
     format!(
         r#"{{
   "schema": "quorate-scenario/2",
-  "generator": 3,
   "name": "{name}",
   "duration": "{duration_ms}ms",
   "topology": {{"servers": {servers}, "observers": {observers}}},

@@ -130,7 +130,7 @@ fn a_server_recovers_from_a_torn_write() {
     write_scenario(
         &dir,
         r#""duration": "4s", "timing": {"tick": "2s", "session_timeout": "30s"},
-        "topology": {"servers": 1, "clients": 1}, "limits": {"failover_hold_ms": 0}, "generator": 3,
+        "topology": {"servers": 1, "clients": 1}, "limits": {"failover_hold_ms": 0},
         "faults": [{"at": "1500ms", "do": "crash", "node": "s1", "torn": true, "for": "100ms"}],
         "operations": [
           {"at": "0s", "do": "connect", "node": "leader"},
@@ -151,7 +151,7 @@ fn a_scenario_is_played_and_its_expectations_are_checked() {
     write_scenario(
         &dir,
         r#""duration": "4s", "timing": {"tick": "2s"}, "topology": {"servers": 3, "clients": 1},
-        "generator": 3, "settings": {"leader_timeout": "30s"}, "faults": [{"at": "0s", "do": "drop-reply", "path": "/b"}],
+        "settings": {"leader_timeout": "30s"}, "faults": [{"at": "0s", "do": "drop-reply", "path": "/b"}],
         "operations": [
           {"at": "0s", "do": "create", "path": "/a", "data": "x", "expect": "ok"},
           {"at": "100ms", "do": "get", "path": "/a", "expect": {"data": "y"}},
@@ -182,7 +182,7 @@ fn the_story_names_the_failover() {
         &dir,
         r#""duration": "2s", "timing": {"tick": "2s"}, "topology": {"servers": 3, "clients": 1},
         "faults": [{"at": "0s", "do": "expire-session", "client": 1}, {"at": "100ms", "do": "kill", "node": "leader"}],
-        "generator": 3, "settings": {"leader_timeout": "30s"}, "expect": {"lost_writes": 0, "sessions_expired": 1}"#,
+        "settings": {"leader_timeout": "30s"}, "expect": {"lost_writes": 0, "sessions_expired": 1}"#,
     );
     let output = run(&dir, &["--json", "--scenario", "s.json"]);
     let result = outcome(&output);

@@ -69,7 +69,7 @@ fn a_scenario_is_fuzzed_against_its_expectations() {
     let scenario = |name: &str, longest: &str| {
         let faults = json!([{"at": "1s", "do": "kill", "node": "all", "for": "2s"}]);
         let expect = json!({"longest_outage": longest});
-        let text = json!({"schema": "quorate-scenario/2", "generator": 3, "duration": "5s", "faults": faults, "expect": expect});
+        let text = json!({"schema": "quorate-scenario/2", "duration": "5s", "faults": faults, "expect": expect});
         write(&dir.join(name), &text.to_string())
     };
     let (loose, tight, out_dir) = (scenario("loose.json", "8s"), scenario("tight.json", "1s"), dir.file("out"));

@@ -9,7 +9,6 @@ use crate::support::{TempDir, output_text, run_sim};
 
 fn write_file(dir: &TempDir, mut keys: Value) -> String {
     keys["schema"] = "quorate-scenario/2".into();
-    keys["generator"] = keys["generator"].as_u64().unwrap_or(3).into();
     write(&dir.join("s.json"), &keys.to_string())
 }
 
@@ -21,12 +20,9 @@ fn replay(keys: Value) -> Value {
 #[test]
 fn an_outage_lasts_while_clients_cannot_write() {
     let cut = json!([{"at": "3s", "do": "partition", "from": "clients", "to": "all", "for": "8s"}]);
-    let wipe = json!([{"at": "3s", "do": "wipe", "node": "all", "for": "1s"}]);
     for (keys, reason, recovered) in [
         (json!({"faults": cut}), "no-connection", true),
         (json!({"faults": cut, "workload": false}), "no-connection", true),
-        // These clients never give up their sessions, which the empty servers refuse.
-        (json!({"generator": 1, "faults": wipe, "duration": "11s"}), "no-connection", false),
         (json!({"limits": {"memory_budget": 960}}), "writes-refused", false),
     ] {
         let story = &replay(keys.clone())["story"];

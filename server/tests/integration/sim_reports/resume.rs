@@ -57,8 +57,7 @@ fn a_resumed_campaign_keeps_its_failures_and_refuses_other_options() {
     let (file, out) = (dir.file("campaign.json"), dir.file("findings"));
     let faults = json!([{"at": "1s", "do": "kill", "node": "all", "for": "2s"}]);
     let expect = json!({"longest_outage": "1s"});
-    let text =
-        json!({"schema": "quorate-scenario/2", "generator": 3, "duration": "5s", "faults": faults, "expect": expect});
+    let text = json!({"schema": "quorate-scenario/2", "duration": "5s", "faults": faults, "expect": expect});
     let scenario = write(&dir.join("a.json"), &text.to_string());
     for _ in 0..2 {
         let output = run_sim(&["fuzz", &scenario, "--seeds", "0..1", "--out", &out, "--resume", &file]);

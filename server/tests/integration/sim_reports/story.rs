@@ -100,8 +100,7 @@ fn a_pass_outside_the_fault_model_says_what_was_lost_and_checked() {
     let dir = TempDir::new("outside");
     let file = dir.join("wipe.json").display().to_string();
     let faults = json!([{"at": "3s", "do": "wipe", "node": "all", "for": "500ms"}]);
-    std::fs::write(&file, json!({"schema": "quorate-scenario/2", "generator": 3, "faults": faults}).to_string())
-        .unwrap();
+    std::fs::write(&file, json!({"schema": "quorate-scenario/2", "faults": faults}).to_string()).unwrap();
 
     let result = &json_lines(&run_sim(&["replay", &file, "--json"]))[0];
     let outside = &result["outside_fault_model"];
@@ -241,7 +240,7 @@ fn a_write_at_a_server_that_is_cut_off_is_an_outage_only_if_no_other_client_is_s
 }
 
 fn replay(dir: &TempDir, keys: &str, option: &[&str]) -> std::process::Output {
-    let file = write(&dir.join("s.json"), &format!(r#"{{"schema": "quorate-scenario/2", "generator": 3, {keys}}}"#));
+    let file = write(&dir.join("s.json"), &format!(r#"{{"schema": "quorate-scenario/2", {keys}}}"#));
     run_sim(&[&["replay", &file], option].concat())
 }
 
@@ -283,7 +282,7 @@ fn a_campaign_names_the_expectations_that_it_does_not_check() {
     let dir = TempDir::new("unchecked");
     let file = write(
         &dir.join("s.json"),
-        r#"{"schema": "quorate-scenario/2", "generator": 3, "duration": "1s", "expect": {"min_faults": 1}}"#,
+        r#"{"schema": "quorate-scenario/2", "duration": "1s", "expect": {"min_faults": 1}}"#,
     );
     let text = output_text(&run_sim(&["fuzz", &file, "--seeds", "0..1", "--out", &dir.display().to_string()]));
     assert!(text.contains("not checked here: expect.min_faults"), "{text}");

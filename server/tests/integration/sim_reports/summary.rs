@@ -8,7 +8,7 @@ use super::{json_lines, write};
 use crate::support::{TempDir, run_sim};
 
 fn write_file(dir: &TempDir, mut keys: Value) -> String {
-    (keys["schema"], keys["generator"], keys["duration"]) = ("quorate-scenario/2".into(), 3.into(), "3s".into());
+    (keys["schema"], keys["duration"]) = ("quorate-scenario/2".into(), "3s".into());
     write(&dir.join("s.json"), &keys.to_string())
 }
 

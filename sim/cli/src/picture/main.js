@@ -411,7 +411,7 @@
 
   $('title').textContent = about.title;
   // A recording has a verdict, but no result.
-  const isSafe = ['pass', 'same', 'read', 'excused', 'inconclusive'].includes(about.verdict);
+  const isSafe = ['pass', 'same', 'read', 'inconclusive'].includes(about.verdict);
   const cause = isSafe ? 'not as expected' : about.verdict + (m.violation ? ' ' + m.violation.invariant : '');
   const badge = about.result === 'failed' ? 'failed: ' + cause : about.result?.replace('-', ' ') ?? (isSafe ? about.verdict : cause);
   $('verdict').textContent = badge;

@@ -86,9 +86,7 @@ Q.panel = function (app) {
 
   function download(name) {
     const scenario = JSON.parse(JSON.stringify(m.about.scenario));
-    const kept = (faults) => faults.filter((f) => !left.has(f.id));
-    if (Array.isArray(scenario.faults)) scenario.faults = kept(scenario.faults);
-    else scenario.faults.explicit = kept(scenario.faults.explicit);
+    scenario.faults = scenario.faults.filter((f) => !left.has(f.id));
     scenario.name = name.replace(/\.json$/, '');
     // Whether it still comes out is the question.
     scenario.expect = { verdict: scenario.expect.verdict };

@@ -13,7 +13,7 @@ const POWER_CUT: &str = r#"{"at": "1s", "do": "power-cut-all", "node": "*", "for
 
 fn parse(faults: &str, expect: &str) -> Result<Scenario, String> {
     let keys = format!(r#""duration": "2s", "faults": [{faults}], "expect": {{{expect}}}"#);
-    let text = format!(r#"{{"schema": "quorate-scenario/2", "generator": 3, {keys}}}"#);
+    let text = format!(r#"{{"schema": "quorate-scenario/2", {keys}}}"#);
     Scenario::parse("s.json", &text).map_err(|problem| problem.to_string())
 }
 

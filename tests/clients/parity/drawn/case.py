@@ -181,7 +181,7 @@ def read(file: Json) -> Case:
 
 
 def _read(file: Json) -> Case:
-    labels = "$schema generator name note seed build checks expect"
+    labels = "$schema name note seed build checks expect"
     parts = "duration topology timing network disk limits settings workload operations faults"
     known("the file", file, f"{labels} {parts}", schema="quorate-scenario/2", random_faults=False)
     # These sizes, `network.delay` and `disk.write` stand for what a real machine does by itself.

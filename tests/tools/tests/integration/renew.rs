@@ -28,7 +28,7 @@ fn renewed(name: &str, keys: &str, budget: &str, exit: SimExit) -> (bool, Scenar
 #[test]
 fn a_case_that_is_missed_or_needs_no_fault_is_a_flaw() {
     let flaw = |case: &str| {
-        let keys = format!(r#""generator": 3, "duration": "2s", {POWER_CUT}, "expect": {{"reaches": ["{case}"]}}"#);
+        let keys = format!(r#""duration": "2s", {POWER_CUT}, "expect": {{"reaches": ["{case}"]}}"#);
         renew::flaw(&Scenario::parse("s.json", &format!(r#"{{"schema": "quorate-scenario/2", {keys}}}"#)).unwrap())
     };
     assert_eq!(flaw("all-lose-power"), None);
@@ -44,7 +44,7 @@ fn a_story_that_cannot_reach_its_case_is_left_to_its_author() {
 
 #[test]
 fn a_file_that_kills_its_bug_is_left_alone() {
-    let keys = r#""generator": 3, "expect": {"mutants": {"K01": ["Z13"]}}"#;
+    let keys = r#""expect": {"mutants": {"K01": ["Z13"]}}"#;
     let exit = if cfg!(feature = "mutants") { SimExit::Clean } else { SimExit::Usage };
     assert!(!renewed("current", keys, "1s", exit).0);
 }
