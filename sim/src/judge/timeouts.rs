@@ -54,9 +54,9 @@ fn check_timeouts(world: &World<'_>, n: usize, event: &Event, findings: &mut Fin
                 findings.unkept(n, "L2", event, lacks);
             }
         }
-        Event::LinkClosed { link, why, .. }
-            if matches!(why, CloseReason::Timeout(Timeout::SilentLeader | Timeout::SilentLearner)) =>
-        {
+        Event::LinkClosed {
+            link, why: CloseReason::Timeout(Timeout::SilentLeader | Timeout::SilentLearner), ..
+        } => {
             let Some((id, side)) = world.nodes[n].find(*link) else { return };
             let Some(silence) = world.net.peek(id).map(|conn| world.now - conn.dirs[1 - side].received_at) else {
                 return;

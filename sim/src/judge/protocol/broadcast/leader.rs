@@ -155,8 +155,10 @@ impl Leader {
                 }
             }
             // A leader that steps down closes every link, and then its port.
-            Step::Action(Action::Close { why, .. }, _)
-                if matches!(why, CloseReason::Done | CloseReason::Timeout(Timeout::SilentQuorum)) => {}
+            Step::Action(
+                Action::Close { why: CloseReason::Done | CloseReason::Timeout(Timeout::SilentQuorum), .. },
+                _,
+            ) => {}
             Step::Action(Action::Close { link, why }, _) => {
                 if let Some(i) = self.find(*link) {
                     self.check_close(i, why, cx);
