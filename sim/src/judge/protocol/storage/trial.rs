@@ -59,7 +59,9 @@ impl Trials {
         if sizes.sum::<u64>() > DISK_MAX || scene.disk.has_lied() {
             return;
         }
-        let (disk, config) = (scene.disk.copy(), scene.peer.config().clone());
+        // A trial may start the files as a standalone server, which cannot join.
+        let config = PeerConfig { join: None, ..scene.peer.config().clone() };
+        let disk = scene.disk.copy();
         let mut trial = Trial { disk, config, random: &mut self.random, changes: Vec::new(), resolutions: 0 };
         (trial.disk.full, trial.disk.lying) = (false, false);
         // No time passes in a trial, so its server could choose the name of a set that exists.
