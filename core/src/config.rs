@@ -36,6 +36,11 @@ pub(crate) use memory::to_size;
 pub use memory::{BudgetError, MemoryBudget};
 pub use throttle::RequestThrottle;
 
+/// Trims as Java does. A no-break space stays, so a line with one is refused as by ZooKeeper.
+fn java_trim(text: &str) -> &str {
+    text.trim_matches(|c| c <= ' ')
+}
+
 /// Whether a member votes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub enum MemberKind {

@@ -9,6 +9,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{Ensemble, LineError, MAX_MEMBERS, Member, MemberKind};
+use crate::config::java_trim;
 use crate::error::ErrorCode;
 use crate::ids::Sid;
 
@@ -80,9 +81,9 @@ impl Ensemble {
     fn non_incremental(&self, text: &str, allow_single_voter: bool) -> Result<Members, ErrorCode> {
         let mut members = Members::new();
         let (mut groups, mut weights) = (BTreeMap::new(), BTreeMap::new());
-        for line in text.split(['\n', '\r', ',']).map(str::trim).filter(|line| !line.is_empty()) {
+        for line in text.split(['\n', '\r', ',']).map(java_trim).filter(|line| !line.is_empty()) {
             let (key, value) =
-                line.split_once('=').map(|(key, value)| (key.trim(), value.trim())).ok_or(BAD_ARGUMENTS)?;
+                line.split_once('=').map(|(key, value)| (java_trim(key), java_trim(value))).ok_or(BAD_ARGUMENTS)?;
             match key.split_once('.') {
                 None if key == "version" => {}
                 Some(("server", id)) => {
@@ -97,7 +98,7 @@ impl Ensemble {
                 Some(("group", id)) => {
                     let group = parse_id(id)?.0;
                     for sid in value.split(':') {
-                        if groups.insert(parse_id(sid.trim())?, group).is_some() {
+                        if groups.insert(parse_id(java_trim(sid))?, group).is_some() {
                             return Err(BAD_ARGUMENTS);
                         }
                     }
@@ -129,7 +130,7 @@ impl Ensemble {
 }
 
 fn entries(text: &str, separator: char) -> impl Iterator<Item = &str> {
-    text.split(separator).map(str::trim).filter(|entry| !entry.is_empty())
+    text.split(separator).map(java_trim).filter(|entry| !entry.is_empty())
 }
 
 fn parse_id(text: &str) -> Result<Sid, ErrorCode> {

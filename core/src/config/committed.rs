@@ -15,6 +15,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::{Configuration, Ensemble, Member};
+use crate::config::java_trim;
 use crate::ids::Sid;
 
 impl Ensemble {
@@ -24,19 +25,19 @@ impl Ensemble {
     pub fn read(text: &str) -> Option<Self> {
         let mut members = BTreeMap::new();
         let (mut groups, mut weights, mut version) = (Vec::new(), Vec::new(), 0);
-        for line in text.lines().map(str::trim).filter(|line| !line.is_empty()) {
+        for line in text.lines().map(java_trim).filter(|line| !line.is_empty()) {
             let (key, value) = line.split_once('=')?;
-            let (key, number) = key.trim().split_once('.').unwrap_or((key, "0"));
+            let (key, number) = java_trim(key).split_once('.').unwrap_or((key, "0"));
             let number = number.parse().ok()?;
             match key {
                 "server" => _ = members.insert(Sid(number), Member::parse(Sid(number), value).ok()?),
                 "group" => {
                     for sid in value.split(':') {
-                        groups.push((Sid(sid.trim().parse().ok()?), number));
+                        groups.push((Sid(java_trim(sid).parse().ok()?), number));
                     }
                 }
-                "weight" => weights.push((Sid(number), value.trim().parse().ok()?)),
-                "version" => version = i64::from_str_radix(value.trim(), 16).ok()?,
+                "weight" => weights.push((Sid(number), java_trim(value).parse().ok()?)),
+                "version" => version = i64::from_str_radix(java_trim(value), 16).ok()?,
                 _ => return None,
             }
         }
@@ -53,7 +54,7 @@ impl Ensemble {
     pub(crate) fn version_of(text: &[u8]) -> i64 {
         let line = text.rsplit(|b| *b == b'\n').next().unwrap_or_default();
         let digits = line.strip_prefix(b"version=").and_then(|digits| core::str::from_utf8(digits).ok());
-        digits.and_then(|digits| i64::from_str_radix(digits.trim(), 16).ok()).unwrap_or_default()
+        digits.and_then(|digits| i64::from_str_radix(java_trim(digits), 16).ok()).unwrap_or_default()
     }
 
     /// Returns whether both ensembles have the same quorums.

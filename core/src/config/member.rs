@@ -15,6 +15,7 @@ use core::iter::once;
 use serde::{Deserialize, Serialize};
 
 use super::{Member, MemberKind};
+use crate::config::java_trim;
 use crate::ids::Sid;
 
 /// The maximum number of members in a configuration file or a reconfiguration.
@@ -98,11 +99,11 @@ impl Member {
     /// This checks only the syntax, because a server must understand whatever the ensemble has committed. Call
     /// [`Member::validate`] for a line from an operator.
     pub fn parse(sid: Sid, line: &str) -> Result<Self, LineError> {
-        let mut parts = line.split(';').map(str::trim);
+        let mut parts = line.split(';').map(java_trim);
         let servers = parts.next().unwrap_or_default();
         let (mut addresses, mut kind) = (Vec::new(), None);
         for text in servers.trim_end_matches('|').split('|') {
-            let (address, role) = peer_address(text.trim())?;
+            let (address, role) = peer_address(java_trim(text))?;
             if role.is_some_and(|role| *kind.get_or_insert(role) != role) {
                 return Err(LineError::MixedRoles);
             }
@@ -238,7 +239,7 @@ fn peer_address(text: &str) -> Result<(HostAndPorts<'_>, Option<MemberKind>), Li
     let (Some(quorum), Some(election), role, None) = (parts.next(), parts.next(), parts.next(), parts.next()) else {
         return Err(LineError::Malformed);
     };
-    let role = match role.map(str::trim) {
+    let role = match role.map(java_trim) {
         None => None,
         Some(role) if role.eq_ignore_ascii_case("participant") => Some(MemberKind::Participant),
         Some(role) if role.eq_ignore_ascii_case("observer") => Some(MemberKind::Observer),
