@@ -1,7 +1,7 @@
 //! Decides whether a connection's next request is handled now, or what it waits for (docs/overload.md).
 //!
-//! A request that waits stays unparsed in its connection's input, and reading pauses. The limits of one connection are
-//! here, and the budgets that all share are in `flow`.
+//! A request that waits stays unparsed in its connection's input, and reading pauses at first. The limits of one
+//! connection are here, and the budgets that all share are in `flow`.
 //!
 //! To add a reason for waiting, add a [`Wait`] and return it from [`Front::obstacle`], or from [`Front::admit`] if it
 //! depends on the whole request. `wake` serves the lines. When a wait without a line is over, call
@@ -149,7 +149,7 @@ impl Front {
         let pause = match stage {
             Stage::Creating(_) | Stage::Revalidating(_) | Stage::ResumingLocal(_) => !conn.inbox.is_empty(),
             // Reading on shows when the client closes the connection, and when it pings.
-            Stage::Live if is_held || conn.account.is_overtaken() => !self.flow.input.may_read_ahead(&conn.account),
+            Stage::Live if is_held || conn.account.is_read_past() => !self.flow.input.may_read_ahead(&conn.account),
             Stage::AwaitingHandshake | Stage::Live => wait.is_some(),
             Stage::Closing => true,
         };

@@ -150,7 +150,7 @@ impl Front {
         invariant!(self.idle.times_of(conn.link).count() == 1, "a connection has one idle check");
         invariant!(self.idle.times_of(conn.link).all(is_awaited), "the server wakes up for an idle check");
         invariant!(
-            !conn.is_kept_waiting() || conn.keep_alive_at.is_some(),
+            !conn.needs_keep_alive() || conn.keep_alive_at.is_some(),
             "the session of a client that is kept waiting is renewed"
         );
         let is_scheduled = |at| is_awaited(at) && self.keep_alives.times_of(conn.link).any(|time| time == at);

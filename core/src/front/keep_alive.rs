@@ -1,7 +1,8 @@
 //! Keeps the session and the connection of a client alive while its next request waits (docs/overload.md).
 //!
-//! The client's pings are behind that request, so the server renews the session itself. A rate limit or a move record
-//! can delay a request for longer than the client waits for a frame, so the server then looks ahead for pings.
+//! Reading pauses when a wait begins. If the wait lasts, it goes on, so that the session lives by what its client sends,
+//! and a closed socket is noticed. The server renews a session itself only while it does not read. A rate limit or a
+//! move record can delay a request for longer than the client waits for a frame, so pings then overtake it.
 
 use crate::front::conn::{Conn, Stage};
 use crate::front::spool::{Sink, Spool};
@@ -11,9 +12,13 @@ use crate::wire::client::next_frame;
 use crate::wire::records::op;
 
 impl Conn {
-    /// Returns whether the server holds back this client's requests, so that its silence means nothing.
+    /// Returns whether the server does not read from this client, so that its silence means nothing.
     pub(super) fn is_kept_waiting(&self) -> bool {
-        self.stage == Stage::Live && (self.paused || self.account.is_overtaken())
+        self.stage == Stage::Live && self.paused
+    }
+
+    pub(super) fn needs_keep_alive(&self) -> bool {
+        self.stage == Stage::Live && (self.paused || self.account.may_become_long_wait())
     }
 
     /// Returns whether the frame at this offset of the input is a ping that has already been answered.
@@ -30,12 +35,11 @@ impl Front {
     /// Schedules the next keep-alive of a connection that is kept waiting, unless an earlier one is scheduled.
     pub(super) fn schedule_keep_alive(&mut self, slot: usize, ctx: &FrontCtx<'_>) {
         let conn = &mut self.conns[slot];
-        if !conn.is_kept_waiting() {
+        if !conn.needs_keep_alive() {
             return;
         }
         // The least patient clients ping after 3/20 of their timeout, and give up after 8/20.
-        let is_delayed = conn.account.delayed_for(ctx.now.mono_ms).is_some() && !conn.account.is_overtaken();
-        let divisor = if is_delayed { 12 } else { 3 };
+        let divisor = if conn.account.may_become_long_wait() { 12 } else { 3 };
         let at = ctx.now.mono_ms + (Millis::from(conn.timeout) / divisor).max(1);
         if conn.keep_alive_at.is_none_or(|scheduled| at < scheduled) {
             conn.keep_alive_at = Some(at);
@@ -43,30 +47,34 @@ impl Front {
         }
     }
 
-    /// Renews the sessions of the connections that are kept waiting, and lets pings overtake a long wait.
-    ///
-    /// A client that does not consume its output is excluded. It shows that it is alive by reading its replies.
+    /// Renews the sessions of the connections that are kept waiting, and reads on behind requests that have waited long.
     pub(super) fn keep_alive(&mut self, ctx: &mut FrontCtx<'_>) {
         let now = ctx.now.mono_ms;
         while let Some(links) = self.keep_alives.pop_due(now) {
             for link in links {
                 let Some(slot) = self.slot(link) else { continue };
                 let conn = &mut self.conns[slot];
-                if conn.keep_alive_at.take_if(|at| *at <= now).is_none() || !conn.is_kept_waiting() {
+                if conn.keep_alive_at.take_if(|at| *at <= now).is_none() || !conn.needs_keep_alive() {
                     continue;
                 }
-                let is_excused = conn.unsent() <= ctx.cfg.limits.client_output_bytes && !conn.moved;
-                let is_long = conn.account.delayed_for(now).is_some_and(|ms| ms >= Millis::from(conn.timeout) / 24);
-                self.touch_if(is_excused, self.session_info(slot), ctx);
-                if is_long {
-                    self.conns[slot].account.overtake();
+                let may_change = conn.account.may_become_long_wait();
+                conn.account.note_long_wait(now - Millis::from(conn.timeout) / 24);
+                if conn.is_kept_waiting() {
                     self.extend_idle_deadline(slot, ctx);
-                    self.rescan(slot, ctx);
-                } else {
-                    self.schedule_keep_alive(slot, ctx);
+                    self.renew_waiting(slot, ctx);
                 }
+                if may_change { self.rescan(slot, ctx) } else { self.schedule_keep_alive(slot, ctx) }
             }
         }
+    }
+
+    /// Renews the session of a connection whose requests are not being handled.
+    ///
+    /// A client that does not consume its output is excluded. It shows that it is alive by reading its replies.
+    pub(super) fn renew_waiting(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
+        let conn = &self.conns[slot];
+        let is_excused = conn.unsent() <= ctx.cfg.limits.client_output_bytes && !conn.moved;
+        self.touch_if(is_excused, self.session_info(slot), ctx);
     }
 
     /// Answers the pings behind a request that has been delayed for long, and in a hold those before any request.

@@ -480,6 +480,10 @@ impl Front {
             self.local.touch(conn.session, conn.timeout, ctx.now.mono_ms);
         }
         plant!(ctx.cfg.mutants, PingAnsweredDuringHold => conn.ping_if_held(ctx.out));
+        if conn.stage == Stage::Live && conn.account.is_read_past() {
+            self.renew_waiting(slot, ctx);
+        }
+        let conn = &mut self.conns[slot];
         if conn.inbox.is_empty() {
             // Parse directly from the input, so that complete frames are not copied.
             if let Some(used) = self.scan(slot, bytes, ctx) {

@@ -4,6 +4,7 @@
 
 mod activity;
 mod back_pressure;
+mod liveness;
 mod rates;
 mod totals;
 mod turns;
@@ -195,6 +196,14 @@ impl Server {
         let link = self.connect();
         self.stalled.insert(link, 0);
         link
+    }
+
+    /// Lets a client from [`Server::connect_stalled`] read at most `bytes` bytes.
+    fn read_slowly(&mut self, link: LinkId, bytes: usize) {
+        let unread = self.stalled.get_mut(&link).unwrap();
+        let read = bytes.min(*unread);
+        *unread -= read;
+        self.input(Input::Link { link, event: LinkEvent::Drained(read) });
     }
 
     fn resume(&mut self, link: LinkId) {

@@ -66,7 +66,7 @@ impl Front {
         };
         invariant!(has_cause, "a request is handled unless something keeps it waiting");
         invariant!(
-            conn.account.is_overtaken() || conn.paused == conn.account.wait().is_some(),
+            conn.account.is_read_past() || conn.paused == conn.account.wait().is_some(),
             "reading pauses exactly while a request waits"
         );
         let may_answer = !conn.moved && conn.unsent() <= cfg.limits.client_output_bytes;

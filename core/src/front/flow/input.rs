@@ -133,7 +133,7 @@ impl InputMemory {
 
     /// Returns whether more may be read from a connection whose input is not being parsed.
     pub(crate) const fn may_read_ahead(&self, account: &Account) -> bool {
-        let waiting = if account.is_overtaken() { account.buffered.first_frame } else { 0 };
+        let waiting = if account.is_read_past() { account.buffered.first_frame } else { 0 };
         let allowed = if self.bytes < self.limit / 4 { READ_AHEAD_BYTES } else { SMALL_INPUT_BYTES };
         account.buffered.unparsed < waiting + allowed.get(self.knobs)
     }

@@ -112,8 +112,18 @@ pub(super) struct NextRequest {
     throttled_since: Option<Millis>,
     /// When the request began a wait that lets pings pass, in ms of the monotonic clock.
     delayed_since: Option<Millis>,
+    /// When the request, which has arrived whole, began to wait for anything but its own client, in the same ms.
+    waiting_since: Option<Millis>,
+    /// Whether reading goes on behind the request.
+    is_read_past: bool,
     /// Whether the input is being searched for pings.
     is_overtaken: bool,
+}
+
+impl NextRequest {
+    const fn end_long_wait(&mut self) {
+        (self.waiting_since, self.is_read_past) = (None, false);
+    }
 }
 
 impl Account {
@@ -132,6 +142,7 @@ impl Account {
 
     /// Records that the next request is handled now.
     pub(crate) const fn note_admitted(&mut self) {
+        self.next.end_long_wait();
         self.next = NextRequest { wait: None, delayed_since: None, is_overtaken: false, ..self.next };
         self.unpaid_rates = None;
     }
@@ -141,14 +152,22 @@ impl Account {
         self.next.throttled_since.map(|since| now - since)
     }
 
-    /// Returns how long the request has been in waits that let pings pass, in ms, if it is in one.
-    pub(crate) fn delayed_for(&self, now: Millis) -> Option<Millis> {
-        self.next.delayed_since.map(|since| now - since)
+    /// Lets reading go on behind a request that has waited since `since`, and lets pings overtake one that has been
+    /// delayed since then.
+    pub(crate) fn note_long_wait(&mut self, since: Millis) {
+        let next = &mut self.next;
+        next.is_read_past |= next.waiting_since.is_some_and(|began| began <= since);
+        next.is_overtaken |= next.delayed_since.is_some_and(|began| began <= since);
     }
 
-    /// Lets pings overtake the delayed request.
-    pub(crate) const fn overtake(&mut self) {
-        self.next.is_overtaken = true;
+    /// Returns whether [`Account::note_long_wait`] would change anything if the wait lasted.
+    pub(crate) const fn may_become_long_wait(&self) -> bool {
+        let next = &self.next;
+        (next.waiting_since.is_some() && !next.is_read_past) || (next.delayed_since.is_some() && !next.is_overtaken)
+    }
+
+    pub(crate) const fn is_read_past(&self) -> bool {
+        self.next.is_read_past || self.next.is_overtaken
     }
 
     pub(crate) const fn is_overtaken(&self) -> bool {
@@ -181,6 +200,12 @@ impl Lines {
             next.throttled_since = None;
         } else if wait == Some(Wait::Throttler) {
             next.throttled_since.get_or_insert(now);
+        }
+        let is_whole = (1..=account.buffered.unparsed).contains(&account.buffered.first_frame);
+        if is_whole && wait.is_some_and(|wait| wait != Wait::Output) {
+            next.waiting_since.get_or_insert(now);
+        } else {
+            next.end_long_wait();
         }
         if wait.is_some_and(Wait::lets_pings_pass) {
             next.delayed_since.get_or_insert(now);

@@ -8,7 +8,7 @@ use quorate_core::wire::client::{Request, xid};
 
 use super::{Server, TIMEOUT_MS, assert_all_answered, create, get, set};
 
-fn limited(rule: &str) -> Server {
+pub(super) fn limited(rule: &str) -> Server {
     Server::new(|cfg| {
         cfg.limits.fairness.rate_limits = vec![rule.parse().unwrap()];
         cfg.features.auth.super_digest = Some(digest_id(b"super:secret", cfg.features.auth.digest_algorithm));
@@ -47,20 +47,16 @@ fn requests_over_the_rate_are_delayed_and_all_succeed() {
 #[test]
 fn session_outlives_a_delay_of_many_timeouts_and_each_ping_is_answered_once() {
     let mut s = limited("1 writes/s per address");
-    let (link, silent) = (s.connect(), s.connect_from("10.0.0.2"));
-    for link in [link, silent] {
-        s.send(link, &[Request::Multi(vec![set("/", b""); 61]), get("/")]);
-    }
+    let link = s.connect();
+    s.send(link, &[Request::Multi(vec![set("/", b""); 61]), get("/")]);
     for _ in 0..59_000 / (TIMEOUT_MS / 3) {
         s.sleep((TIMEOUT_MS / 3).into());
         assert!(!s.paused.contains(&link) && s.frames(link).is_empty());
-        assert!(s.frames(silent).is_empty(), "no frame is sent without a request");
         s.send(link, &[Request::Ping]);
         assert_eq!(s.frames(link).iter().map(|frame| frame.xid).collect::<Vec<_>>(), [xid::PING]);
     }
     s.sleep(2000);
     assert_all_answered(&s.frames(link), 2);
-    assert_all_answered(&s.frames(silent), 2);
     assert!(s.closed.is_empty() && !s.events.iter().any(|e| matches!(e, Event::SessionExpired { .. })));
 }
 
@@ -73,7 +69,10 @@ fn a_write_takes_turns_with_the_operations_of_a_large_multi() {
     s.send(other, &[set("/", b"")]);
     s.sleep(40);
     assert_all_answered(&s.replies(other), 1);
-    s.sleep(28_400);
+    for _ in 0..20 {
+        s.sleep(1420);
+        s.send(batch, &[Request::Ping]);
+    }
     assert_eq!(s.replies(batch), []);
     s.sleep(100);
     assert_all_answered(&s.replies(batch), 1);
