@@ -322,7 +322,12 @@ impl Recorder {
     }
 
     /// Starts a new chain from a snapshot. `status` is from the same server, after it took the snapshot.
-    pub fn begin_chain(&mut self, snapshot: Snapshot, status: &Status, gap: Option<String>) -> Result<(), Rejection> {
+    pub(crate) fn begin_chain(
+        &mut self,
+        snapshot: Snapshot,
+        status: &Status,
+        gap: Option<String>,
+    ) -> Result<(), Rejection> {
         let is_newer = self.cursor.as_ref().is_none_or(|cursor| cursor.zxid < snapshot.zxid);
         if !is_newer || !is_committed(&snapshot, status) || self.unsaved().is_some() {
             return Err(Rejection::OutOfPlace);
@@ -337,7 +342,7 @@ impl Recorder {
 
     /// Adds a snapshot to the newest chain, which must have reached it, or replaces the file of the newest one.
     /// `status` is as for [`Recorder::begin_chain`].
-    pub fn add_snapshot(&mut self, snapshot: Snapshot, status: &Status) -> Result<(), Rejection> {
+    pub(crate) fn add_snapshot(&mut self, snapshot: Snapshot, status: &Status) -> Result<(), Rejection> {
         if self.relation(status) == Relation::Diverged {
             return Err(Rejection::Diverged);
         }

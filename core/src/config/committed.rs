@@ -59,8 +59,7 @@ impl Ensemble {
 
     /// Returns whether both ensembles have the same quorums.
     #[must_use]
-    #[doc(hidden)]
-    pub fn has_quorums_of(&self, other: &Self) -> bool {
+    pub(crate) fn has_quorums_of(&self, other: &Self) -> bool {
         let votes = |m: &Member| (m.sid, m.group, m.group.map(|_| m.weight));
         self.voters().map(votes).eq(other.voters().map(votes))
     }
@@ -105,8 +104,7 @@ impl Configuration {
     /// Returns a configuration that keeps these members but takes the version and text of `newer`, which the ensemble
     /// has committed.
     #[must_use]
-    #[doc(hidden)]
-    pub fn with_committed(&self, newer: &Ensemble, text: Bytes) -> Arc<Self> {
+    pub(crate) fn with_committed(&self, newer: &Ensemble, text: Bytes) -> Arc<Self> {
         let ensemble = Ensemble { members: self.members.clone(), version: newer.version };
         Arc::new(Self { ensemble, text, superseded: !self.has_quorums_of(newer) })
     }

@@ -269,3 +269,14 @@ fn port(text: &str) -> Result<u16, LineError> {
     let number: i32 = text.parse().ok().filter(|_| !text.starts_with('+')).ok_or(LineError::Malformed)?;
     u16::try_from(number).map_err(|_| LineError::PortOutOfRange)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_java_trims_is_white_space() {
+        assert!(Member::parse(Sid(1), "a:1:2 ;\t3").is_ok());
+        assert!(Member::parse(Sid(1), "a:1:2\u{a0};3").is_err());
+    }
+}

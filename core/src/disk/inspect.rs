@@ -73,7 +73,7 @@ impl LogCheck {
 
     /// Like [`LogCheck::new`], if the snapshots at these zxids cannot be read. The log must then cover them.
     #[must_use]
-    pub fn with_unreadable(base: Zxid, watermark: Option<&[u8]>, snapshots: &[Zxid]) -> Self {
+    pub(crate) fn with_unreadable(base: Zxid, watermark: Option<&[u8]>, snapshots: &[Zxid]) -> Self {
         Self::with_ends(base, watermark, snapshots, EpochEnds::default())
     }
 

@@ -120,7 +120,7 @@ impl Disk {
 
     /// Returns the number of bytes of the local snapshot that are queued but not yet written.
     #[must_use]
-    pub fn snapshot_backlog(&self) -> usize {
+    pub(crate) fn snapshot_backlog(&self) -> usize {
         self.own.writing.as_ref().map_or(0, |own| own.file.backlog)
     }
 
@@ -138,7 +138,7 @@ impl Disk {
     }
 
     /// Aborts the local snapshot, unless it is already being renamed.
-    pub fn snapshot_abort(&mut self, out: &mut Outbox) {
+    pub(crate) fn snapshot_abort(&mut self, out: &mut Outbox) {
         self.with_io(out, Self::abort_local_snapshot);
     }
 

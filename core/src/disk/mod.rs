@@ -66,7 +66,7 @@ pub use offline::{StoredMark, StoredState, stored_ensemble, stored_lineage};
 pub(crate) use preserve::KeptBecause;
 pub use preserve::{KEPT_DIR, purgeable_since};
 pub use resolution::resolution_file;
-pub use scrub::{CompletedRepair, FileStatus};
+pub use scrub::FileStatus;
 
 /// Receives the snapshot and the log records that recovery reads.
 pub trait RecoverySink: SnapSink {
@@ -362,7 +362,7 @@ impl Disk {
 
     /// Completes a successful operation that needs no further processing, and returns `true`. If this returns `false`,
     /// pass the result to [`Disk::on_disk`].
-    pub fn was_minor(&mut self, ticket: DiskOpId) -> bool {
+    pub(crate) fn was_minor(&mut self, ticket: DiskOpId) -> bool {
         match self.jobs.get(ticket) {
             // Durability is reported when the last operation of the group completes.
             Some(Job::Log(LogJob::Step | LogJob::Extend) | Job::Unawaited) => {}
@@ -675,14 +675,14 @@ impl Disk {
     /// Epoch changes before the snapshot that recovery loaded were never checked for gaps, and a reader may already
     /// have found a gap.
     #[must_use]
-    pub fn log_proves(&self, from: Zxid) -> bool {
+    pub(crate) fn log_proves(&self, from: Zxid) -> bool {
         let is_verified = from >= self.files.chain || from.epoch() == self.files.chain.epoch();
         plant!(self.cfg.mutants, LogWithGapBelowSnapshotIsRead => let is_verified = true);
         from >= self.files.holed && is_verified
     }
     /// Records that the transactions after `zxid` are missing from the log, so that this server does not try to read
     /// them again when it next leads.
-    pub fn log_ends_at(&mut self, zxid: Zxid) {
+    pub(crate) fn log_ends_at(&mut self, zxid: Zxid) {
         self.files.holed = self.files.holed.max(zxid.next());
     }
     /// Returns the zxid up to which the whole log is durable.
@@ -692,7 +692,7 @@ impl Disk {
     }
     /// Returns how long the current log write has been in flight, in ms, or 0 if there is none.
     #[must_use]
-    pub fn writing_ms(&self, now: Millis) -> Millis {
+    pub(crate) fn writing_ms(&self, now: Millis) -> Millis {
         plant!(self.cfg.mutants, HangingDiskKeepsRole => return 0);
         self.log_busy_since().map_or(0, |since| now - since)
     }

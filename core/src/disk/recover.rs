@@ -577,7 +577,7 @@ impl Disk {
     /// Returns the zxid up to which transactions are known to be committed, while recovery is reading the log after an
     /// exact snapshot. Returns `None` at any other time.
     #[must_use]
-    pub fn replays_to(&self) -> Option<Zxid> {
+    pub(crate) fn replays_to(&self) -> Option<Zxid> {
         let Phase::Recovering(r) = &self.phase else { return None };
         let mark = r.mark.filter(|_| r.exact && matches!(r.step, Step::Log(..)))?;
         Some(mark.mark.committed)

@@ -52,12 +52,12 @@ pub struct Decision {
     /// The round in which the leader was elected.
     pub round: i64,
     /// Whether every voter was LOOKING without a history. If so, no data can be lost, and empty voters count.
-    pub nothing_anywhere: bool,
+    pub(crate) nothing_anywhere: bool,
 }
 
 /// What a server must do after it has handled a notification.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Reaction {
+pub(crate) enum Reaction {
     /// There is nothing to send.
     Nothing,
     /// This server's vote has changed and must be sent to every voter.
@@ -101,7 +101,7 @@ pub(crate) struct Circumstances {
 
 /// One server's voting state. A server that has no candidate votes for [`NO_CANDIDATE`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct FastLeaderElection {
+pub(crate) struct FastLeaderElection {
     me: Sid,
     verifier: Verifier,
     min_interval: Millis,
@@ -159,14 +159,14 @@ const VOTERS_PER_BACKOFF_STEP: usize = 16;
 const SILENCE_INTERVALS: Millis = 3;
 
 /// The candidate in the vote of a server that has no candidate.
-pub const NO_CANDIDATE: Sid = Sid(i64::MIN);
+pub(crate) const NO_CANDIDATE: Sid = Sid(i64::MIN);
 
 const NO_VOTE: Vote = Vote { leader: NO_CANDIDATE, zxid: Zxid(i64::MIN), epoch: i64::MIN };
 
 impl FastLeaderElection {
     /// Creates the state of a server that has not started an election yet.
     #[must_use]
-    pub fn new(me: Sid, verifier: Verifier, timing: &Timing) -> Self {
+    pub(crate) fn new(me: Sid, verifier: Verifier, timing: &Timing) -> Self {
         let longest = timing.min_notification_ms
             * MAX_BACKOFF_FACTOR
             * (verifier.voters().len() / VOTERS_PER_BACKOFF_STEP).max(1) as Millis;
@@ -203,22 +203,18 @@ impl FastLeaderElection {
 
     /// Returns the current round (ZooKeeper's logical clock).
     #[must_use]
-    pub fn round(&self) -> i64 {
+    pub(crate) fn round(&self) -> i64 {
         self.round
     }
     /// Returns whether this server is LOOKING.
     #[must_use]
-    pub fn looking(&self) -> bool {
+    pub(crate) fn looking(&self) -> bool {
         self.state == VoterState::Looking
     }
     /// Returns the current interval between notifications in ms.
     #[must_use]
-    pub fn interval(&self) -> Millis {
+    pub(crate) fn interval(&self) -> Millis {
         self.interval
-    }
-    /// Returns the history with which this server entered its latest election.
-    pub(super) const fn own_history(&self) -> OwnHistory {
-        self.own
     }
     pub(super) const fn me(&self) -> Sid {
         self.me
@@ -230,7 +226,7 @@ impl FastLeaderElection {
     }
     /// Returns the state, vote and round that this server sends in its notifications.
     #[must_use]
-    pub fn announcement(&self) -> Announcement {
+    pub(crate) fn announcement(&self) -> Announcement {
         let vote = if self.vote.leader == self.me { self.standing().encode(self.vote) } else { self.vote };
         Announcement { state: self.state, vote, round: self.round }
     }
@@ -281,7 +277,7 @@ impl FastLeaderElection {
     }
 
     /// Enters LOOKING, starts a new round, and discards the votes of the previous election.
-    pub fn look(&mut self, now: Millis, own: OwnHistory) -> Reaction {
+    pub(crate) fn look(&mut self, now: Millis, own: OwnHistory) -> Reaction {
         self.state = VoterState::Looking;
         self.looking_since = now;
         if self.round > 0 {
@@ -304,7 +300,7 @@ impl FastLeaderElection {
     }
 
     /// Switches to new quorum rules.
-    pub fn reconfigure(&mut self, quorums: &Verifier) {
+    pub(crate) fn reconfigure(&mut self, quorums: &Verifier) {
         self.agree = self.agree.under(&self.verifier, quorums);
         self.verifier = quorums.clone();
         self.seen.clear();
@@ -313,7 +309,7 @@ impl FastLeaderElection {
     }
 
     /// Skips the election because a leader transfer has named `leader`. Returns the vote that would have elected it.
-    pub fn skip(&mut self, own: OwnHistory, leader: Sid) -> Vote {
+    pub(crate) fn skip(&mut self, own: OwnHistory, leader: Sid) -> Vote {
         self.round = self.round.saturating_add(1);
         self.own = own;
         self.state = VoterState::Looking;
@@ -323,7 +319,7 @@ impl FastLeaderElection {
     }
 
     /// Leaves LOOKING, or updates the state and vote that this server reports afterwards.
-    pub fn settle(&mut self, state: VoterState, vote: Vote) {
+    pub(crate) fn settle(&mut self, state: VoterState, vote: Vote) {
         assert_ne!(state, VoterState::Looking, "only look() enters LOOKING");
         self.end_candidacy(vote.leader);
         self.silent_leader = None;
@@ -346,7 +342,7 @@ impl FastLeaderElection {
     /// While LEADING, returns whether the `connected` followers and the voters that may still follow fall short of a
     /// quorum.
     #[must_use]
-    pub fn outvoted(&self, connected: impl Iterator<Item = (Sid, Millis)>) -> bool {
+    pub(crate) fn outvoted(&self, connected: impl Iterator<Item = (Sid, Millis)>) -> bool {
         let mut left = self.agree.clone();
         for sid in self.still_following(connected) {
             left.add(&self.verifier, sid);
@@ -357,7 +353,7 @@ impl FastLeaderElection {
     /// While LEADING, returns whether some voters are LOOKING and would form a quorum with this server and its
     /// `connected` followers. Such voters never join a leader that has no quorum.
     #[must_use]
-    pub fn others_are_looking(&self, now: Millis, connected: impl Iterator<Item = (Sid, Millis)>) -> bool {
+    pub(crate) fn others_are_looking(&self, now: Millis, connected: impl Iterator<Item = (Sid, Millis)>) -> bool {
         let present = self.present(connected);
         let since = now - SILENCE_INTERVALS * self.max_interval;
         let mut all = present.clone();
@@ -418,7 +414,7 @@ impl FastLeaderElection {
     }
 
     /// Handles a notification from another server.
-    pub fn on_notification(&mut self, now: Millis, n: &ReceivedNotification) -> Reaction {
+    pub(crate) fn on_notification(&mut self, now: Millis, n: &ReceivedNotification) -> Reaction {
         self.on_vote(now, n, false)
     }
 
@@ -624,7 +620,7 @@ impl FastLeaderElection {
     /// Returns the result if a quorum shares this server's vote, and either every other voter agrees or is unreachable,
     /// or the finalise wait has passed without a better vote. A premature result costs a round but never safety, which
     /// rests on epochs.
-    pub fn conclude(&mut self, now: Millis, unreachable: impl Fn(Sid) -> bool) -> Option<Decision> {
+    pub(crate) fn conclude(&mut self, now: Millis, unreachable: impl Fn(Sid) -> bool) -> Option<Decision> {
         let since = self.quorum_since?;
         let wait_over = now - since >= self.min_interval;
         let everyone = || {
@@ -669,7 +665,7 @@ impl FastLeaderElection {
     /// Returns a message for the operator if no leader can be elected because some voters may have lost data and others
     /// are unreachable.
     #[must_use]
-    pub fn obstacle(&self) -> Option<String> {
+    pub(crate) fn obstacle(&self) -> Option<String> {
         let voters = self.verifier.voters();
         let lacks_data =
             |sid: &Sid| if *sid == self.me { !self.can_vote() } else { self.without_history.get(*sid).is_some() };
@@ -701,7 +697,7 @@ impl FastLeaderElection {
     }
 
     /// Returns whether notifications must be resent now. If so, it doubles the interval, up to the maximum.
-    pub fn resend_due(&mut self, now: Millis) -> bool {
+    pub(crate) fn resend_due(&mut self, now: Millis) -> bool {
         if now < self.resend_at {
             return false;
         }
@@ -726,7 +722,7 @@ impl FastLeaderElection {
 
     /// Returns when the next timer expires, or `None` unless this server is LOOKING.
     #[must_use]
-    pub fn next_deadline(&self) -> Option<Millis> {
+    pub(crate) fn next_deadline(&self) -> Option<Millis> {
         if !self.looking() {
             return None;
         }

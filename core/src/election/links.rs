@@ -58,7 +58,7 @@ pub struct Ctx<'a> {
 /// A notification received from another server, without its configuration text.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[allow(missing_docs)]
-pub struct ReceivedNotification {
+pub(crate) struct ReceivedNotification {
     pub sid: Sid,
     pub state: VoterState,
     pub vote: Vote,
@@ -283,7 +283,7 @@ impl Links {
         self.proposed = None;
     }
     /// Records a proposed configuration, so that its new members can be contacted too.
-    pub fn may_call(&mut self, proposed: &Arc<Configuration>, quorums: &Verifier) {
+    pub(crate) fn may_call(&mut self, proposed: &Arc<Configuration>, quorums: &Verifier) {
         self.proposed = Some(proposed.clone());
         self.text.candidates = Candidates::of(proposed, quorums);
     }
@@ -328,19 +328,21 @@ impl Links {
         self.remotes.get(sid).is_some_and(|r| r.channel.is_some() || (r.silences > 0 && !r.unreachable))
     }
     /// Frees the cached notification. Few notifications are sent once the election is over.
-    pub fn forget_frame(&mut self) {
+    pub(crate) fn forget_frame(&mut self) {
         self.text.frame = None;
     }
     /// Forgets which servers were unreachable, so that a new election checks again.
-    pub fn forget_unreachable(&mut self) {
+    pub(crate) fn forget_unreachable(&mut self) {
         self.remotes.values_mut().for_each(|r| r.unreachable = false);
     }
     /// Resets the timeout backoff of every connection. Used by the planted bug `SlowElectionLinksGetNoMoreTime`.
-    pub fn forget_silences(&mut self) {
+    #[cfg(feature = "mutants")]
+    pub(crate) fn forget_silences(&mut self) {
         self.remotes.values_mut().for_each(|r| r.silences = 0);
     }
     /// Forgets the measured round-trip times. Used by the planted bug `ElectionCallsCross`.
-    pub fn forget_round_trips(&mut self) {
+    #[cfg(feature = "mutants")]
+    pub(crate) fn forget_round_trips(&mut self) {
         self.remotes.values_mut().for_each(|r| r.round_trip = 0);
     }
     /// Returns the ids of the servers with an established connection, in ascending order.

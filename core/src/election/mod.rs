@@ -13,7 +13,7 @@
 
 mod by_sid;
 mod candidates;
-pub mod fle;
+pub(crate) mod fle;
 mod invariants;
 pub mod links;
 mod pre_vote;
@@ -193,14 +193,14 @@ impl Election {
     /// Returns whether so many voters have withdrawn their votes that this leader cannot reach a quorum, even with the
     /// `connected` followers.
     #[must_use]
-    pub fn outvoted(&self, connected: impl Iterator<Item = (Sid, Millis)>) -> bool {
+    pub(crate) fn outvoted(&self, connected: impl Iterator<Item = (Sid, Millis)>) -> bool {
         self.fle.outvoted(connected)
     }
 
     /// Returns whether some voters are LOOKING and could elect a leader together with this server and its `connected`
     /// followers.
     #[must_use]
-    pub fn others_are_looking(&self, now: Now, connected: impl Iterator<Item = (Sid, Millis)>) -> bool {
+    pub(crate) fn others_are_looking(&self, now: Now, connected: impl Iterator<Item = (Sid, Millis)>) -> bool {
         self.fle.others_are_looking(now.mono_ms, connected)
     }
 
@@ -229,12 +229,6 @@ impl Election {
         self.fle.announcement()
     }
 
-    /// Returns the history with which this server entered its latest election.
-    #[must_use]
-    pub const fn own_history(&self) -> OwnHistory {
-        self.fle.own_history()
-    }
-
     /// Returns whether a LOOKING voter has voted for a server with transactions since the latest election began.
     #[must_use]
     pub fn has_heard_of_transactions(&self) -> bool {
@@ -245,12 +239,6 @@ impl Election {
     #[must_use]
     pub const fn proposed(&self) -> Option<&Arc<Configuration>> {
         self.links.proposed()
-    }
-
-    /// Returns the time in ms since this server started looking for a leader.
-    #[must_use]
-    pub fn looking_for(&self, now: Now) -> Millis {
-        now.mono_ms - self.looking_since
     }
 
     /// Handles an event on an election connection. Sets `decision` if the election ends.

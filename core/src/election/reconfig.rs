@@ -91,7 +91,7 @@ impl Election {
 
     /// Takes the newest configuration that other servers have sent since the last call, if it is newer than this
     /// server's.
-    pub fn take_newer_configuration(&mut self) -> Option<Bytes> {
+    pub(crate) fn take_newer_configuration(&mut self) -> Option<Bytes> {
         self.newer_configs.newest.take()
     }
 

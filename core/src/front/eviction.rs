@@ -84,7 +84,7 @@ impl Front {
     }
 
     /// Removes some of the watches that closed connections have left.
-    pub fn remove_retired_watches(ctx: &mut FrontCtx<'_>) {
+    pub(crate) fn remove_retired_watches(ctx: &mut FrontCtx<'_>) {
         ctx.watches.remove_retired(WATCHES_PER_STEP.usual);
     }
 }

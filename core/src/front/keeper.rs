@@ -83,7 +83,7 @@ impl KeeperState {
 
 impl Front {
     /// Sets whether the leader under which this server is about to serve prepares the dialect's writes.
-    pub const fn offer_keeper_writes(&mut self, offered: bool) {
+    pub(crate) const fn offer_keeper_writes(&mut self, offered: bool) {
         self.keeper.writes = offered;
     }
 

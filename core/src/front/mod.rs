@@ -66,10 +66,9 @@ use crate::wire::client::EventKind;
 use crate::wire::opcode::{Opcode, WriteOp};
 use crate::wire::records::Id;
 use activity::Sampler;
-pub use activity::{Activity, ClientActivity, OperationActivity, PathActivity, Traffic};
-pub use auth::EnsembleAuthCounts;
+pub use activity::{ClientActivity, PathActivity, Traffic};
+pub(crate) use auth::EnsembleAuthCounts;
 use conn::{Conn, RequestState, Stage};
-pub use flow::RateLimitUsage;
 use flow::{Flow, Load};
 use hold::Hold;
 pub(crate) use hold::{Advance, Loss, Proposals};
@@ -78,7 +77,6 @@ use keeper::KeeperState;
 use local::LocalSessions;
 use namespaces::Namespaces;
 pub use namespaces::Usage;
-pub use operations::OperationCounts;
 pub(crate) use queue::SyncCaller;
 use spool::EventLog;
 use throttle::Throttle;
@@ -256,7 +254,7 @@ impl Front {
 
     /// Keeps new session ids above all that this server may have issued before: above `newest`, and no lower than the
     /// ids for the wall clock time `from`, in ms.
-    pub fn set_id_floor(&mut self, newest: Option<SessionId>, from: Millis) {
+    pub(crate) fn set_id_floor(&mut self, newest: Option<SessionId>, from: Millis) {
         self.ids.raise(newest, from);
     }
 
@@ -427,7 +425,7 @@ impl Front {
 
     /// Records that a session was resumed on another server. Its connection to this server is closed at the next
     /// request (docs/protocol/client.md 2.4).
-    pub fn session_moved(&mut self, session: SessionId) {
+    pub(crate) fn session_moved(&mut self, session: SessionId) {
         if let Some(slot) = self.by_session.get(&session.0) {
             self.conns[*slot as usize].moved = true;
         }
@@ -435,7 +433,7 @@ impl Front {
 
     /// Records that the leader has ordered the close of a session. Further requests from its client are dropped without
     /// a reply until the close is applied and ends the connection (docs/protocol/client.md 2.3).
-    pub fn session_closing(&mut self, session: SessionId) {
+    pub(crate) fn session_closing(&mut self, session: SessionId) {
         if let Some(slot) = self.by_session.get(&session.0) {
             let conn = &mut self.conns[*slot as usize];
             if conn.stage == Stage::Live {

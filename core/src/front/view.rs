@@ -280,7 +280,7 @@ impl Front {
         self.ensemble_auth = super::EnsembleAuthCounts::default();
     }
     /// Resets the statistics of every connection, for the `crst` command.
-    pub fn reset_connection_stats(&mut self) {
+    pub(crate) fn reset_connection_stats(&mut self) {
         for (_, conn) in self.conns.iter_mut() {
             let s = &mut conn.stats;
             s.received = 0;

@@ -12,7 +12,7 @@ use crate::quorum::{Tally, Verifier};
 impl Verifier {
     /// Returns a verifier that requires both this verifier's quorum and a quorum of `proposed`.
     #[must_use]
-    pub fn joined_with(&self, proposed: &Ensemble) -> Self {
+    pub(crate) fn joined_with(&self, proposed: &Ensemble) -> Self {
         let proposed = Self::new(proposed, self.mutants);
         plant!(self.mutants, ReconfigNeedsNewQuorumOnly => return proposed);
         let mut voters: Vec<Sid> = self.voters.iter().chain(proposed.voters.iter()).copied().collect();
@@ -63,7 +63,7 @@ impl Tally {
     /// existing leader: joining commits nothing, and a reconfiguration that only this server has logged must not lock
     /// it out forever.
     #[must_use]
-    pub fn is_quorum_of_either(&self, verifier: &Verifier) -> bool {
+    pub(crate) fn is_quorum_of_either(&self, verifier: &Verifier) -> bool {
         let of = |one: &Verifier| self.under(verifier, one).is_quorum(one);
         verifier.joint().map_or_else(|| self.is_quorum(verifier), |both| both.iter().any(of))
     }

@@ -91,7 +91,7 @@ impl Verifier {
 
     /// Returns whether server `sid` may be a candidate in an election.
     #[must_use]
-    pub fn is_electable(&self, sid: Sid) -> bool {
+    pub(crate) fn is_electable(&self, sid: Sid) -> bool {
         plant!(self.mutants, ObserverIsElected => return true);
         self.is_voter(sid)
     }

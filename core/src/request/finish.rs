@@ -13,7 +13,7 @@ use crate::wire::txn::{SubTxn, Txn, TxnHeader};
 
 /// An applied write, with everything needed to reply to the client that requested it.
 #[derive(Clone, Copy, Debug)]
-pub struct AppliedWrite<'a> {
+pub(crate) struct AppliedWrite<'a> {
     /// The request's xid.
     pub xid: i32,
     /// The request's opcode, which cannot always be derived from the transaction type.
@@ -26,7 +26,7 @@ pub struct AppliedWrite<'a> {
     pub result: &'a OpResult,
     /// Whether the session is local and may not be upgraded. If so, a logged SessionExpired (-112) is reported to the
     /// client as EphemeralOnLocalSession (-120) (docs/protocol/client.md 2.6).
-    pub local_session: bool,
+    pub(crate) local_session: bool,
 }
 
 /// The opcodes of a write in Keeper's dialect. Its transaction has only ZooKeeper's operations, so the reply cannot be
@@ -38,12 +38,8 @@ pub(crate) enum KeeperWrite {
 }
 
 impl AppliedWrite<'_> {
-    /// Appends the reply frame to `out` and returns the reply's error code.
-    pub fn reply(&self, out: &mut Vec<u8>) -> ErrorCode {
-        self.reply_to(None, out)
-    }
-
-    /// Like [`AppliedWrite::reply`]. For a write of Keeper's dialect, `keeper` says what the client asked for.
+    /// Appends the reply frame to `out` and returns the reply's error code. For a write of Keeper's dialect, `keeper`
+    /// says what the client asked for.
     pub(crate) fn reply_to(&self, keeper: Option<&KeeperWrite>, out: &mut Vec<u8>) -> ErrorCode {
         let err = match self.result {
             OpResult::Error(code) => self.translate(*code),

@@ -33,7 +33,7 @@ struct Bucket {
 /// Each session is in one bucket, in order of arrival, and moves to another bucket in constant time. The number of
 /// buckets is about the longest timeout divided by the tick.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct ExpiryQueue {
+pub(crate) struct ExpiryQueue {
     tick: Millis,
     entries: Slots<Entry>,
     by_session: IdMap<SessionId, u32>,
@@ -43,19 +43,19 @@ pub struct ExpiryQueue {
 impl ExpiryQueue {
     /// Creates an empty queue whose buckets are `tick` ms wide.
     #[must_use]
-    pub fn new(tick: Millis) -> Self {
+    pub(crate) fn new(tick: Millis) -> Self {
         Self { tick: tick.max(1), entries: Slots::new(), by_session: IdMap::default(), buckets: BTreeMap::new() }
     }
 
     /// Returns the expiry time of a session that is active at `now`. It is more than `timeout` and at most `timeout`
     /// plus one tick after `now`.
     #[must_use]
-    pub fn deadline(&self, now: Millis, timeout: Millis) -> Millis {
+    pub(crate) fn deadline(&self, now: Millis, timeout: Millis) -> Millis {
         (now.saturating_add(timeout).div_euclid(self.tick) + 1).saturating_mul(self.tick)
     }
 
     /// Adds or refreshes a session, so that it expires no earlier than `timeout` ms after `now`.
-    pub fn touch(&mut self, now: Millis, session: SessionId, timeout: Millis) {
+    pub(crate) fn touch(&mut self, now: Millis, session: SessionId, timeout: Millis) {
         let bucket = self.deadline(now, timeout);
         if let Some(&slot) = self.by_session.get(&session) {
             if self.entries[slot as usize].bucket != bucket {
@@ -71,7 +71,7 @@ impl ExpiryQueue {
     }
 
     /// Removes the session from the queue, if present.
-    pub fn remove(&mut self, session: SessionId) {
+    pub(crate) fn remove(&mut self, session: SessionId) {
         if let Some(slot) = self.by_session.remove(&session) {
             self.unlink(slot);
             self.entries.remove(slot as usize);
@@ -79,7 +79,7 @@ impl ExpiryQueue {
     }
 
     /// Removes and returns every session whose expiry time has passed, earliest first.
-    pub fn expire(&mut self, now: Millis) -> Vec<SessionId> {
+    pub(crate) fn expire(&mut self, now: Millis) -> Vec<SessionId> {
         let mut expired = Vec::new();
         while self.next_deadline().is_some_and(|at| at <= now) {
             let (_, bucket) = self.buckets.pop_first().expect("a deadline implies a bucket");
@@ -96,24 +96,24 @@ impl ExpiryQueue {
 
     /// Returns the earliest time at which [`ExpiryQueue::expire`] would return a session.
     #[must_use]
-    pub fn next_deadline(&self) -> Option<Millis> {
+    pub(crate) fn next_deadline(&self) -> Option<Millis> {
         self.buckets.first_key_value().map(|(at, _)| *at)
     }
 
     /// Returns the number of sessions in the queue.
     #[must_use]
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.entries.len()
     }
     /// Returns whether the queue holds no sessions.
     #[must_use]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
     /// Returns the sessions grouped by expiry time, for the `dump` command.
     #[must_use]
-    pub fn buckets(&self) -> Vec<(Millis, Vec<SessionId>)> {
+    pub(crate) fn buckets(&self) -> Vec<(Millis, Vec<SessionId>)> {
         let sessions = |bucket: &Bucket| {
             let mut list = Vec::new();
             let mut at = bucket.first;

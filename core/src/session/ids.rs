@@ -23,7 +23,7 @@ const CLOCK_MASK: i64 = (1 << 40) - 1;
 /// The counter starts at a random value, which is the only protection against duplicates if the reservation on disk was
 /// lost.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct SessionIdGenerator {
+pub(crate) struct SessionIdGenerator {
     /// The low byte of the server id, shifted into the top byte.
     server: i64,
     /// The next id without its server byte.
@@ -40,7 +40,7 @@ impl SessionIdGenerator {
     /// Panics if the server id's low byte is 0xff and extended types are enabled, because its session ids would look
     /// like TTL markers. Configuration validation rejects that combination earlier.
     #[must_use]
-    pub fn new(cfg: &PeerConfig, now: Now) -> Self {
+    pub(crate) fn new(cfg: &PeerConfig, now: Now) -> Self {
         let byte = cfg.sid.0 & 0xff;
         assert!(
             !(cfg.features.extended_types && byte == 0xff),
@@ -54,14 +54,14 @@ impl SessionIdGenerator {
 
     /// Returns the highest id in `sessions` that the server `sid` issued, for use with [`SessionIdGenerator::raise`].
     #[must_use]
-    pub fn newest<T>(sid: Sid, sessions: &BTreeMap<SessionId, T>) -> Option<SessionId> {
+    pub(crate) fn newest<T>(sid: Sid, sessions: &BTreeMap<SessionId, T>) -> Option<SessionId> {
         let first = (sid.0 & 0xff) << 56;
         sessions.range(SessionId(first)..=SessionId(first | LOW_56)).next_back().map(|(session, _)| *session)
     }
 
     /// Makes all future ids higher than `newest`, if this server issued it, and no lower than the ids for the wall
     /// clock time `from`, in ms.
-    pub fn raise(&mut self, newest: Option<SessionId>, from: Millis) {
+    pub(crate) fn raise(&mut self, newest: Option<SessionId>, from: Millis) {
         self.next = self.next.max(self.base(from));
         if let Some(SessionId(newest)) = newest
             && newest & !LOW_56 == self.server
@@ -74,7 +74,7 @@ impl SessionIdGenerator {
     }
 
     /// Returns a new session id.
-    pub fn next_id(&mut self) -> SessionId {
+    pub(crate) fn next_id(&mut self) -> SessionId {
         loop {
             // The mask keeps a carry out of the server byte.
             let id = self.server | (self.next & LOW_56);
@@ -90,7 +90,7 @@ impl SessionIdGenerator {
 
     /// Skips past an id that a client is trying to resume, if this server would issue it soon. Ids are predictable, and
     /// the leader is about to record this one as ended.
-    pub fn pass(&mut self, session: SessionId) {
+    pub(crate) fn pass(&mut self, session: SessionId) {
         let ahead = (session.0 & LOW_56) - (self.next & LOW_56);
         if session.0 & !LOW_56 == self.server && (0..MAX_SKIPPED_IDS).contains(&ahead) {
             self.next = (session.0 & LOW_56) + 1;

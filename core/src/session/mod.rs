@@ -7,11 +7,12 @@ mod pause;
 mod touches;
 mod tracker;
 
-pub use expiry::ExpiryQueue;
-pub use ids::SessionIdGenerator;
-pub use pause::PauseDetector;
-pub use touches::TouchTable;
-pub use tracker::{ExpiredSession, Origin, SessionStatus, SessionTracker};
+pub(crate) use expiry::ExpiryQueue;
+pub(crate) use ids::SessionIdGenerator;
+pub(crate) use pause::PauseDetector;
+pub(crate) use touches::TouchTable;
+pub(crate) use tracker::SessionStatus;
+pub use tracker::{ExpiredSession, Origin, SessionTracker};
 
 use crate::ids::{Millis, Now};
 use crate::mutant::{Mutants, plant};

@@ -8,7 +8,7 @@ use crate::ids::Millis;
 /// Detects process pauses with a timer that is due twice per tick and fires over half a tick late. The server reads
 /// nothing during a pause, so client silence in that time must not expire sessions.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct PauseDetector {
+pub(crate) struct PauseDetector {
     interval: Millis,
     next: Millis,
 }
@@ -16,13 +16,13 @@ pub struct PauseDetector {
 impl PauseDetector {
     /// Creates a stopped detector for a tick of `tick` ms.
     #[must_use]
-    pub const fn new(tick: Millis) -> Self {
+    pub(crate) const fn new(tick: Millis) -> Self {
         Self { interval: if tick > 1 { tick / 2 } else { 1 }, next: Millis::MAX }
     }
 
     /// Returns whether the process was paused since the last check, and schedules the next check. `now` is in ms of the
     /// monotonic clock.
-    pub fn look(&mut self, now: Millis) -> bool {
+    pub(crate) fn look(&mut self, now: Millis) -> bool {
         self.measure(now).is_some()
     }
 
@@ -34,20 +34,20 @@ impl PauseDetector {
     }
 
     /// Starts the periodic checks, unless they are already running.
-    pub fn begin(&mut self, now: Millis) {
+    pub(crate) fn begin(&mut self, now: Millis) {
         if self.next == Millis::MAX {
             self.next = now + self.interval;
         }
     }
 
     /// Stops the periodic checks, for when there are no sessions to expire.
-    pub fn rest(&mut self) {
+    pub(crate) fn rest(&mut self) {
         self.next = Millis::MAX;
     }
 
     /// Returns when the next check is due, or `Millis::MAX` if the detector is stopped.
     #[must_use]
-    pub const fn next(&self) -> Millis {
+    pub(crate) const fn next(&self) -> Millis {
         self.next
     }
 }

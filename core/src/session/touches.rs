@@ -10,7 +10,7 @@ use crate::jute::Put;
 
 /// Sessions to be reported with the next PING reply, each once with its latest timeout.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct TouchTable {
+pub(crate) struct TouchTable {
     /// The timeout of each active session, in ms.
     touched: BTreeMap<SessionId, i32>,
 }
@@ -18,15 +18,15 @@ pub struct TouchTable {
 impl TouchTable {
     /// Creates an empty table.
     #[must_use]
-    pub const fn new() -> Self {
+    pub(crate) const fn new() -> Self {
         Self { touched: BTreeMap::new() }
     }
     /// Records activity on a session. `timeout` is the value in ms negotiated on its connection.
-    pub fn touch(&mut self, session: SessionId, timeout: i32) {
+    pub(crate) fn touch(&mut self, session: SessionId, timeout: i32) {
         self.touched.insert(session, timeout);
     }
     /// Empties the table and returns the payload of a PING reply: a `long` session id and an `int` timeout per session.
-    pub fn drain(&mut self) -> Vec<u8> {
+    pub(crate) fn drain(&mut self) -> Vec<u8> {
         let mut out = Vec::with_capacity(self.touched.len() * 12);
         for (session, timeout) in core::mem::take(&mut self.touched) {
             out.put_i64(session.0);

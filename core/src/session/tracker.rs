@@ -125,7 +125,7 @@ impl SessionTracker {
     /// With local sessions enabled, a session unknown to the leader may write. A delayed request from an ended session
     /// must not be mistaken for such a write.
     #[must_use]
-    pub const fn remembering(mut self, ms: Millis) -> Self {
+    pub(crate) const fn remembering(mut self, ms: Millis) -> Self {
         self.remember = ms;
         self
     }
@@ -245,7 +245,7 @@ impl SessionTracker {
 
     /// Cancels the record that a local session was rejected on another server, now that it was resumed on the server
     /// that owns it. The session's earlier requests have reached the leader before this call.
-    pub fn resumed_at_home(&mut self, session: SessionId) {
+    pub(crate) fn resumed_at_home(&mut self, session: SessionId) {
         if self.ended.get(&session).is_some_and(|end| !end.closed) {
             self.ended.remove(&session);
         }

@@ -22,7 +22,7 @@ pub fn node_digest(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u64
 
 /// Returns the CRC of a znode's path and data, which is the first stage of [`node_digest`].
 #[must_use]
-pub fn content_crc(path: &str, data: Option<&[u8]>) -> u32 {
+pub(crate) fn content_crc(path: &str, data: Option<&[u8]>) -> u32 {
     let mut crc = Hasher::new();
     if path != "/" {
         crc.update(path.as_bytes());
@@ -33,7 +33,7 @@ pub fn content_crc(path: &str, data: Option<&[u8]>) -> u32 {
 
 /// Returns a znode's contribution to the tree digest, given its [`content_crc`] and its stat.
 #[must_use]
-pub fn stat_digest(content: u32, stat: &StatPersisted) -> u64 {
+pub(crate) fn stat_digest(content: u32, stat: &StatPersisted) -> u64 {
     let mut bytes = [0; StatPersisted::LEN];
     let longs = [stat.czxid.0, stat.mzxid.0, stat.pzxid.0, stat.ctime, stat.mtime];
     for (to, from) in bytes.as_chunks_mut().0.iter_mut().zip(longs) {

@@ -12,7 +12,7 @@ use crate::ids::SessionId;
 impl DataTree {
     /// Returns the number of a session's ephemeral znodes.
     #[must_use]
-    pub fn ephemeral_count_of(&self, session: SessionId) -> usize {
+    pub(crate) fn ephemeral_count_of(&self, session: SessionId) -> usize {
         self.ephemerals.get(&session).map_or(0, |ids| ids.len())
     }
 
@@ -23,7 +23,7 @@ impl DataTree {
 
     /// Returns the paths of a session's ephemeral znodes that start with `prefix`. It builds only those paths, so that
     /// the cost is not the number of ephemerals times the length of their paths.
-    pub fn ephemerals_with_prefix<'a>(
+    pub(crate) fn ephemerals_with_prefix<'a>(
         &'a self,
         session: SessionId,
         prefix: &'a str,

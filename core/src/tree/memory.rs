@@ -11,7 +11,7 @@ pub const EPHEMERAL_BYTES: u64 = 160;
 /// The bytes that a distinct ACL counts besides its entries.
 pub const ACL_BYTES: u64 = 128;
 /// The bytes that an entry of a distinct ACL counts besides its scheme and id.
-pub const ACL_ENTRY_BYTES: u64 = 128;
+pub(crate) const ACL_ENTRY_BYTES: u64 = 128;
 
 /// Returns the bytes that an ACL counts, however many znodes use it.
 #[must_use]

@@ -40,12 +40,13 @@ pub use crate::wire::client::{NodeChange, SharedAcl};
 pub use applied::{Applied, Changes, OpResult};
 pub use apply::DigestCheck;
 pub(crate) use digest::changed_stat_digest;
-pub use digest::{content_crc, is_counted, node_digest, stat_digest};
+pub(crate) use digest::{content_crc, stat_digest};
+pub use digest::{is_counted, node_digest};
 pub(crate) use known::{KnownSet, KnownSets};
 pub(crate) use listing::Listing;
 pub use node_ref::NodeRef;
 pub(crate) use overhead::SnapshotPressure;
-pub use ttl_counts::TtlCounts;
+pub(crate) use ttl_counts::TtlCounts;
 
 use crate::cache::Cache;
 use crate::config::Ensemble;
@@ -61,11 +62,11 @@ use load::Loading;
 use overhead::Allowance;
 use quota::Quotas;
 use reap::Reapable;
-pub use replay::{Replay, ReplayError, Replayed};
+pub use replay::{Replay, Replayed};
 use serialise::Serialiser;
 
 /// The path of the znode that holds the dynamic configuration.
-pub const CONFIG_NODE: &str = "/zookeeper/config";
+pub(crate) const CONFIG_NODE: &str = "/zookeeper/config";
 
 /// A keyed hash of a path.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]

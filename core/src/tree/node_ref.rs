@@ -62,7 +62,7 @@ impl<'a> NodeRef<'a> {
     }
     /// Returns the names of the direct children as UTF-8 bytes, which avoids validating every name of a long list
     /// again.
-    pub fn children_bytes(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+    pub(crate) fn children_bytes(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
         let nodes = &self.tree.nodes;
         self.child_nodes().map(|child| nodes.name_bytes(child))
     }
@@ -110,7 +110,7 @@ impl<'a> NodeRef<'a> {
     }
     /// Returns the znode's [`super::content_crc`], or 0 if the znode is excluded from the tree digest.
     #[must_use]
-    pub const fn content_crc(&self) -> u32 {
+    pub(crate) const fn content_crc(&self) -> u32 {
         self.node.content_crc
     }
     /// Returns the znode's path, which is "/" for the root.

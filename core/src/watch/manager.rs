@@ -89,7 +89,7 @@ impl WatchManager {
 
     /// Removes at most `max` watches of a closed connection, and leaves the rest to [`WatchManager::remove_retired`].
     /// Until then they are still counted and fired.
-    pub fn retire_link(&mut self, link: LinkId, max: usize) {
+    pub(crate) fn retire_link(&mut self, link: LinkId, max: usize) {
         let Some(conn) = self.table.conn(link) else { return };
         let mut at = self.table.conns[conn as usize].first;
         for _ in 0..max {
@@ -110,7 +110,7 @@ impl WatchManager {
     }
 
     /// Removes at most `max` of the watches that closed connections have left.
-    pub fn remove_retired(&mut self, max: usize) {
+    pub(crate) fn remove_retired(&mut self, max: usize) {
         if let Some(link) = self.retired.pop() {
             self.retire_link(link, max);
         }
@@ -124,7 +124,7 @@ impl WatchManager {
 
     /// Returns the connection whose watches take the most memory.
     #[must_use]
-    pub fn heaviest_link(&self) -> Option<LinkId> {
+    pub(crate) fn heaviest_link(&self) -> Option<LinkId> {
         self.table.conns.iter().max_by_key(|(_, conn)| conn.bytes).map(|(_, conn)| conn.link)
     }
 
@@ -139,7 +139,7 @@ impl WatchManager {
     /// The order is deterministic. First come the watchers of the path in registration order, then the recursive
     /// watchers of its ancestors, nearest first. For a deletion, connections with only a child watch on the path come
     /// last.
-    pub fn fire_at(&mut self, kind: EventKind, path: &str, fired: &mut Vec<(LinkId, EventKind)>) {
+    pub(crate) fn fire_at(&mut self, kind: EventKind, path: &str, fired: &mut Vec<(LinkId, EventKind)>) {
         self.event += 1;
         let at = self.table.path(path);
         if kind != EventKind::ChildrenChanged {

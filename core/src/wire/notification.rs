@@ -97,7 +97,7 @@ impl<'a> Notification<'a> {
     }
 
     /// Appends the frame up to, but excluding, the bytes of the configuration text.
-    pub fn encode_before_config(&self, out: &mut Vec<u8>) {
+    pub(crate) fn encode_before_config(&self, out: &mut Vec<u8>) {
         let config = self.config.unwrap_or_default().len();
         out.put_len(CONFIG_OFFSET + config);
         self.encode_head(out);

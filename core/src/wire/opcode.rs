@@ -162,7 +162,7 @@ impl Opcode {
     /// Returns whether the operation may occur in a multi or a multiRead. The server that executes the request checks
     /// which of the two allows it.
     #[must_use]
-    pub const fn is_part(self) -> bool {
+    pub(crate) const fn is_part(self) -> bool {
         match self {
             Self::Read(read) => matches!(read, ReadOp::GetData | ReadOp::GetChildren),
             Self::Write(write) => match write {
@@ -188,7 +188,7 @@ impl Opcode {
     /// Returns whether a request with this opcode can result in a transaction of type `txn`. Any request can result in
     /// an error transaction.
     #[must_use]
-    pub const fn may_become(self, txn: i32) -> bool {
+    pub(crate) const fn may_become(self, txn: i32) -> bool {
         txn == op::ERROR
             || match self {
                 // The transaction type depends on the create flags as well as the opcode.

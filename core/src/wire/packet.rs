@@ -52,7 +52,7 @@ pub mod kind {
 /// learner match on this type without a wildcard: a new type does not compile until both handle it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[allow(missing_docs)]
-pub enum PacketKind {
+pub(crate) enum PacketKind {
     Request,
     Proposal,
     Ack,
@@ -85,7 +85,7 @@ impl PacketKind {
     /// Returns the packet type with this number.
     #[must_use]
     #[inline]
-    pub const fn of(code: i32) -> Self {
+    pub(crate) const fn of(code: i32) -> Self {
         match code {
             kind::REQUEST => Self::Request,
             kind::PROPOSAL => Self::Proposal,
@@ -177,7 +177,7 @@ impl<'a> Packet<'a> {
 
     /// Appends the part of the packet that precedes its data bytes.
     #[inline]
-    pub fn encode_head(&self, out: &mut Vec<u8>) {
+    pub(crate) fn encode_head(&self, out: &mut Vec<u8>) {
         let len = self.data.map_or(-1, |data| i32::try_from(data.len()).expect("a packet is shorter than 2 GiB"));
         put_fixed::<HEAD>(out, |out| {
             out.put_i32(self.kind);
@@ -198,7 +198,7 @@ impl<'a> Packet<'a> {
 
     /// Appends the part of the packet that follows its data bytes.
     #[inline]
-    pub fn encode_tail(&self, out: &mut Vec<u8>) {
+    pub(crate) fn encode_tail(&self, out: &mut Vec<u8>) {
         match &self.auth {
             None => out.put_i32(-1),
             Some(ids) => {

@@ -244,12 +244,12 @@ impl StreamDecoder {
 }
 
 /// The size of a snapshot file's header in bytes.
-pub const FILE_HEADER_LEN: usize = 16;
+pub(crate) const FILE_HEADER_LEN: usize = 16;
 /// The size in bytes of a checksum and the "/" that follows it.
 pub const CHECKSUM_LEN: usize = 13;
 /// The number of bytes that this server writes after the snapshot body: a checksum, the digest section with its
 /// checksum, and the lastZxid section with its checksum.
-pub const TRAILERS_LEN: usize = CHECKSUM_LEN + (20 + CHECKSUM_LEN) + (8 + CHECKSUM_LEN);
+pub(crate) const TRAILERS_LEN: usize = CHECKSUM_LEN + (20 + CHECKSUM_LEN) + (8 + CHECKSUM_LEN);
 const MAGIC: i32 = 0x5a4b_534e;
 const VERSION: i32 = 2;
 /// The maximum number of bytes after the snapshot body. It allows for the hexadecimal text in an old digest section.
@@ -264,7 +264,7 @@ pub struct Trailer {
     /// The newest zxid when writing finished.
     pub last_zxid: Option<Zxid>,
     /// The file offset just past the "/" that ends the body.
-    pub body_end: u64,
+    pub(crate) body_end: u64,
     /// Whether the file records an upper bound on the zxids that it contains.
     pub bounded: bool,
 }

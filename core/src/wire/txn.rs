@@ -163,7 +163,7 @@ impl<'a> Txn<'a> {
     /// Returns whether this is a multi of which one operation failed. It is logged with the operations before that one,
     /// but none of them takes effect.
     #[must_use]
-    pub fn is_failed_multi(&self) -> bool {
+    pub(crate) fn is_failed_multi(&self) -> bool {
         matches!(self, Self::Multi(parts) if parts.iter().any(|part| part.kind == op::ERROR))
     }
 

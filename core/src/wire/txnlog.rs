@@ -181,7 +181,7 @@ impl Scanner {
     }
     /// Removes and returns the bytes that were fed but not consumed.
     #[must_use]
-    pub fn take_rest(&mut self) -> Bytes {
+    pub(crate) fn take_rest(&mut self) -> Bytes {
         self.join();
         self.there = 0;
         core::mem::take(&mut self.buf)

@@ -168,11 +168,11 @@ impl History {
         self.differs
     }
     /// Records a tree digest mismatch after transaction `zxid`.
-    pub fn found_different(&mut self, zxid: Zxid) {
+    pub(crate) fn found_different(&mut self, zxid: Zxid) {
         self.differs.get_or_insert(zxid);
     }
     /// Records that this server steps down because of a digest mismatch. Returns whether it had already done so.
-    pub fn has_yielded(&mut self) -> bool {
+    pub(crate) fn has_yielded(&mut self) -> bool {
         core::mem::replace(&mut self.yielded, true)
     }
     /// Clears the digest mismatch: the current tree counts as correct from now on.
@@ -213,7 +213,7 @@ impl History {
     }
     /// Returns the number of records that are not yet applied.
     #[must_use]
-    pub fn tail_len(&self) -> usize {
+    pub(crate) fn tail_len(&self) -> usize {
         self.tail.len()
     }
     /// Returns the records that are not yet applied, in zxid order.
@@ -221,23 +221,23 @@ impl History {
         self.tail.iter()
     }
     /// Returns the text of each configuration that an unapplied transaction proposes, in zxid order.
-    pub fn proposed_members(&self) -> impl Iterator<Item = Bytes> {
+    pub(crate) fn proposed_members(&self) -> impl Iterator<Item = Bytes> {
         self.tail.iter().filter_map(Record::members)
     }
     /// Returns the text of the newest configuration that an unapplied transaction proposes.
     #[must_use]
-    pub fn newest_members(&self) -> Option<Bytes> {
+    pub(crate) fn newest_members(&self) -> Option<Bytes> {
         self.tail.iter().rev().find_map(Record::members)
     }
     /// Returns the zxid of the unapplied transaction that proposes this configuration version.
     #[must_use]
-    pub fn proposal_of_members(&self, version: i64) -> Option<Zxid> {
+    pub(crate) fn proposal_of_members(&self, version: i64) -> Option<Zxid> {
         let since = self.tail.iter().rev().take_while(|record| record.zxid >= Zxid(version));
         since.filter(|r| r.members().is_some_and(|text| Ensemble::version_of(&text) == version)).map(|r| r.zxid).next()
     }
     /// Returns the number of records in the window, and the window's first and last zxid.
     #[must_use]
-    pub fn window_span(&self) -> (usize, Zxid, Zxid) {
+    pub(crate) fn window_span(&self) -> (usize, Zxid, Zxid) {
         (self.window.len(), self.window.front().map_or(self.applied, |r| r.zxid), self.applied)
     }
 
@@ -271,7 +271,7 @@ impl History {
     }
 
     /// Marks all transactions up to `zxid` as committed.
-    pub fn commit_to(&mut self, zxid: Zxid) {
+    pub(crate) fn commit_to(&mut self, zxid: Zxid) {
         if zxid > self.committed {
             self.committed = zxid;
         }
@@ -287,23 +287,24 @@ impl History {
 
     /// Returns the zxid that the next COMMIT must carry: that of the first uncommitted record.
     #[must_use]
-    pub fn next_undecided(&self) -> Option<Zxid> {
+    pub(crate) fn next_undecided(&self) -> Option<Zxid> {
         self.tail.get(count_up_to(&self.tail, self.committed)).map(|r| r.zxid)
     }
 
     /// Returns the next record to apply, if it is committed and the log is durable up to its zxid.
     #[must_use]
-    pub fn next_to_apply(&self, durable: Zxid) -> Option<&Record> {
+    pub(crate) fn next_to_apply(&self, durable: Zxid) -> Option<&Record> {
         self.tail.front().filter(|r| r.zxid <= self.committed && r.zxid <= durable)
     }
 
     /// Moves the first record of the tail, which was just applied, into the window.
-    pub fn applied_first(&mut self) {
+    #[cfg(test)]
+    pub(crate) fn applied_first(&mut self) {
         self.applied_into(true);
     }
 
     /// Like [`History::applied_first`], but discards the record unless `kept` is true.
-    pub fn applied_into(&mut self, kept: bool) {
+    pub(crate) fn applied_into(&mut self, kept: bool) {
         let record = self.tail.pop_front().expect("the applied record is in the tail");
         self.tail_bytes -= record.payload.len();
         self.applied = record.zxid;
@@ -331,7 +332,8 @@ impl History {
     }
 
     /// Clears the window without updating the floor. Used by the planted bug `ReadOnlyPhaseKeepsWindowFloor`.
-    pub fn empty_window(&mut self) {
+    #[cfg(feature = "mutants")]
+    pub(crate) fn empty_window(&mut self) {
         self.window.clear();
         self.window_bytes = 0;
     }

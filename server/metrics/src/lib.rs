@@ -158,7 +158,8 @@ impl Metrics {
         self.basic[summary as usize].record(value);
     }
     /// Adds a value to a summary that has percentiles.
-    pub fn record_advanced(&mut self, summary: Advanced, value: i64) {
+    #[cfg(test)]
+    pub(crate) fn record_advanced(&mut self, summary: Advanced, value: i64) {
         self.advanced[summary as usize].record(value);
     }
     /// Resets all metrics, for `srst`.

@@ -1,7 +1,7 @@
 //! Encodes and decodes the integers and byte strings in a recording.
 
 /// Appends an unsigned integer as a varint (LEB128).
-pub fn put_number(out: &mut Vec<u8>, mut n: u64) {
+pub(crate) fn put_number(out: &mut Vec<u8>, mut n: u64) {
     while n >= 0x80 {
         out.push(n as u8 | 0x80);
         n >>= 7;
@@ -10,12 +10,12 @@ pub fn put_number(out: &mut Vec<u8>, mut n: u64) {
 }
 
 /// Appends a signed integer as a zigzag varint, so that small values of either sign are short.
-pub fn put_signed(out: &mut Vec<u8>, n: i64) {
+pub(crate) fn put_signed(out: &mut Vec<u8>, n: i64) {
     put_number(out, ((n << 1) ^ (n >> 63)).cast_unsigned());
 }
 
 /// Appends a byte string with its length as a prefix.
-pub fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     put_number(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
 }

@@ -29,10 +29,10 @@ pub const MAGIC: &[u8; 16] = b"QUORATE-RECORD\n\x07";
 /// The format version that this build writes.
 pub const FORMAT: u8 = MAGIC[FAMILY.len()];
 /// The oldest format version. This build reads it and all later ones.
-pub const OLDEST_FORMAT: u8 = 2;
+pub(crate) const OLDEST_FORMAT: u8 = 2;
 /// The first bytes of a recording in any format. In every format, the first frame starts with the version and build id
 /// of the writer.
-pub const FAMILY: &[u8; 15] = b"QUORATE-RECORD\n";
+pub(crate) const FAMILY: &[u8; 15] = b"QUORATE-RECORD\n";
 /// The size of a frame's header in bytes. It holds the length and the CRC-32, both little endian.
 pub const FRAME_HEAD: usize = 8;
 /// The end marker, which takes the place of a frame header. Any bytes after it are left over from older frames.
@@ -71,7 +71,7 @@ pub struct Header {
 impl Header {
     /// Returns whether both headers belong to the same recording.
     #[must_use]
-    pub fn is_of(&self, other: &Self) -> bool {
+    pub(crate) fn is_of(&self, other: &Self) -> bool {
         (self.build, self.config.sid, self.config.seed) == (other.build, other.config.sid, other.config.seed)
     }
 
@@ -105,7 +105,7 @@ impl Header {
 
 /// Describes the binary that wrote a header of any format, as in `quorate VERSION, build ID`.
 #[must_use]
-pub fn describe_writer(header: &[u8]) -> Option<String> {
+pub(crate) fn describe_writer(header: &[u8]) -> Option<String> {
     let (version, rest) = postcard::take_from_bytes::<String>(header).ok()?;
     let (build, _) = postcard::take_from_bytes::<u64>(rest).ok()?;
     let plausible = !version.is_empty() && version.len() < 40 && version.chars().all(|c| c.is_ascii_graphic());
@@ -114,7 +114,7 @@ pub fn describe_writer(header: &[u8]) -> Option<String> {
 
 /// Returns the frame header for this body: its length and CRC-32.
 #[must_use]
-pub fn frame_head(body: &[u8]) -> [u8; FRAME_HEAD] {
+pub(crate) fn frame_head(body: &[u8]) -> [u8; FRAME_HEAD] {
     let mut head = [0; FRAME_HEAD];
     head[..4].copy_from_slice(&u32::try_from(body.len()).unwrap_or(u32::MAX).to_le_bytes());
     head[4..].copy_from_slice(&crc32fast::hash(body).to_le_bytes());
@@ -133,7 +133,7 @@ pub enum Call<'a> {
 }
 
 /// The time of the previous step. Times are encoded as differences from it.
-pub type PreviousTime = Now;
+pub(crate) type PreviousTime = Now;
 
 /// Appends the time of a step, as a difference from the previous step.
 fn put_now(out: &mut Vec<u8>, now: Now, last: &mut PreviousTime) {
@@ -143,7 +143,7 @@ fn put_now(out: &mut Vec<u8>, now: Now, last: &mut PreviousTime) {
 }
 
 /// Appends the encoding of a call, and updates `last` to its time.
-pub fn put_call(out: &mut Vec<u8>, now: Now, call: &Call<'_>, last: &mut PreviousTime) {
+pub(crate) fn put_call(out: &mut Vec<u8>, now: Now, call: &Call<'_>, last: &mut PreviousTime) {
     out.push(match call {
         Call::Start => 1,
         Call::Flush => 2,
@@ -249,7 +249,7 @@ pub fn put_call(out: &mut Vec<u8>, now: Now, call: &Call<'_>, last: &mut Previou
 }
 
 /// Decodes a call and its time. Returns `None` if the bytes are truncated or invalid.
-pub fn get_call<'a>(r: &mut Reader<'a>, last: &mut PreviousTime) -> Option<(Now, Call<'a>)> {
+pub(crate) fn get_call<'a>(r: &mut Reader<'a>, last: &mut PreviousTime) -> Option<(Now, Call<'a>)> {
     let tag = r.byte()?;
     let mono_ms = last.mono_ms.checked_add(r.signed()?)?;
     let offset = last.wall_ms.checked_sub(last.mono_ms)?.checked_add(r.signed()?)?;

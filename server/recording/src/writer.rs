@@ -72,7 +72,7 @@ pub(super) struct Writer {
 
 /// Returns the path with a suffix appended, such as `FILE.1`.
 #[must_use]
-pub fn with_suffix(file: &Path, suffix: &str) -> PathBuf {
+pub(crate) fn with_suffix(file: &Path, suffix: &str) -> PathBuf {
     let mut name = OsString::from(file);
     name.push(suffix);
     PathBuf::from(name)

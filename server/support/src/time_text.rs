@@ -29,7 +29,7 @@ impl Utc {
     }
     /// Formats the time as in ZooKeeper's log: `2026-01-01 12:00:00,000`.
     #[must_use]
-    pub fn log_text(&self) -> String {
+    pub(crate) fn log_text(&self) -> String {
         format!("{:04}-{}", self.year, self.in_cycle.strftime("%m-%d %H:%M:%S,%3f"))
     }
     /// Formats the time as ISO 8601: `2026-01-01T12:00:00.000Z`.

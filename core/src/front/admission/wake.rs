@@ -36,10 +36,10 @@ inputs! {
     pub fn proved(link: LinkId, scheme: &str, id: &str) => on_proved;
     pub fn login(link: LinkId, answer: Answer) => on_login;
     pub fn tick() => on_tick;
-    pub fn give_turn() => on_give_turn;
+    pub(crate) fn give_turn() => on_give_turn;
     pub fn applied(header: &TxnHeader, txn: &Txn<'_>, applied: &Applied) => on_applied;
     pub fn synced(link: LinkId) => on_synced;
-    pub fn synced_oldest() => on_synced_oldest;
+    pub(crate) fn synced_oldest() => on_synced_oldest;
     pub fn refused(link: LinkId, session: SessionId, cxid: i32, err: ErrorCode) => on_refused;
     pub fn dropped(link: LinkId, session: SessionId, cxid: i32) => on_dropped;
     pub fn revalidated(session: SessionId, before: Option<Zxid>) => on_revalidated;
@@ -48,7 +48,7 @@ inputs! {
     pub(crate) fn set_rooms(rooms: &Rooms) => on_rooms;
     pub(crate) fn resize() => on_resize;
     pub fn start_serving(info: ServeInfo) => on_start_serving;
-    pub fn stop_serving() => on_stop_serving;
+    pub(crate) fn stop_serving() => on_stop_serving;
     pub(crate) fn abandon_connections(reason: Fallback) => on_abandon_connections;
     pub(crate) fn suspend(loss: Loss, holds_local: bool) => on_suspend;
     pub(crate) fn expire_hold() => on_expire_hold;

@@ -29,7 +29,7 @@ pub(crate) use in_flight::Load;
 pub(crate) use input::Buffered;
 use input::InputMemory;
 use output::OutputMemory;
-pub use rates::RateLimitUsage;
+pub(crate) use rates::RateLimitUsage;
 pub(crate) use rates::RatedRequest;
 use rates::Rates;
 use stalls::Progress;

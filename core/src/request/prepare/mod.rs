@@ -45,7 +45,7 @@ use bounds::BoundWarnings;
 use budget::Budget;
 use projection::Projection;
 use quota::QuotaViolations;
-pub use reconfig::MembershipState;
+pub(crate) use reconfig::MembershipState;
 
 /// The size in bytes of the tree digest, which follows the body of a record.
 const DIGEST_LEN: usize = 12;

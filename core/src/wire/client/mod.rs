@@ -232,8 +232,7 @@ impl<'a> WatcherEvent<'a> {
 
 /// Appends a watch event as a complete frame. `zxid` is the zxid of the change, or -1 for an event that setWatches
 /// triggers (docs/protocol/client.md 7.2).
-#[doc(hidden)]
-pub fn encode_event(kind: EventKind, path: &str, zxid: Zxid, out: &mut Vec<u8>) {
+pub(crate) fn encode_event(kind: EventKind, path: &str, zxid: Zxid, out: &mut Vec<u8>) {
     frame(out, |out| {
         ReplyHeader { xid: xid::EVENT, zxid, err: ErrorCode::Ok }.encode(out);
         out.put_i32(kind as i32);

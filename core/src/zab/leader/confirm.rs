@@ -43,7 +43,7 @@ struct PendingRequest {
 
 /// The requests that wait for the next confirmation round, for the current round, or for a commit.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct ConfirmationQueue {
+pub(crate) struct ConfirmationQueue {
     next: Vec<PendingRequest>,
     round: Vec<PendingRequest>,
     echoed: Tally,
@@ -55,23 +55,24 @@ pub struct ConfirmationQueue {
 impl ConfirmationQueue {
     /// Queues a request for the next round. It also waits until proposal `after` commits, unless that is
     /// [`Zxid::ZERO`].
-    pub fn add(&mut self, origin: SyncOrigin, after: Zxid) {
+    pub(crate) fn add(&mut self, origin: SyncOrigin, after: Zxid) {
         self.next.push(PendingRequest { origin, after });
     }
     /// Queues a request that waits only for commits and skips confirmation. Used by the planted bug
     /// `DeposedLeaderAnswersSync`.
-    pub fn believe(&mut self, origin: SyncOrigin, last: Zxid) {
+    #[cfg(feature = "mutants")]
+    pub(crate) fn believe(&mut self, origin: SyncOrigin, last: Zxid) {
         self.ready.push_back(PendingRequest { origin, after: last });
     }
     /// Starts a round for all queued requests and counts the leader's own vote. The caller sends the PINGs.
-    pub fn start(&mut self, verifier: &Verifier, me: Sid) {
+    pub(crate) fn start(&mut self, verifier: &Verifier, me: Sid) {
         assert!(self.round.is_empty(), "only one confirmation round runs at a time");
         core::mem::swap(&mut self.round, &mut self.next);
         self.echoed = Tally::new();
         self.echo(verifier, me);
     }
     /// Records that server `sid` has echoed a PING of the current round.
-    pub fn echo(&mut self, verifier: &Verifier, sid: Sid) {
+    pub(crate) fn echo(&mut self, verifier: &Verifier, sid: Sid) {
         self.echoed.add(verifier, sid);
         self.complete_round(verifier);
     }
@@ -88,7 +89,7 @@ impl ConfirmationQueue {
         }
     }
     /// Recounts the echoes of the current round after the quorum rules have changed.
-    pub fn recount(&mut self, old: &Verifier, new: &Verifier) {
+    pub(crate) fn recount(&mut self, old: &Verifier, new: &Verifier) {
         self.echoed = self.echoed.under(old, new);
         plant!(new.mutants(), RecountLeavesSyncRoundOpen => return);
         self.complete_round(new);
@@ -102,12 +103,12 @@ impl ConfirmationQueue {
     }
     /// Returns the number of requests that have not been answered yet.
     #[must_use]
-    pub fn waiting(&self) -> usize {
+    pub(crate) fn waiting(&self) -> usize {
         self.next.len() + self.round.len() + self.ready.len() + self.free.len()
     }
     /// Returns whether this request is still waiting for confirmation or is queued for a commit.
     #[must_use]
-    pub fn awaits(&self, origin: SyncOrigin) -> bool {
+    pub(crate) fn awaits(&self, origin: SyncOrigin) -> bool {
         self.next.iter().chain(&self.round).chain(&self.ready).any(|waiting| waiting.origin == origin)
     }
     pub(super) fn resuming(&self) -> impl Iterator<Item = SessionId> {
@@ -118,16 +119,16 @@ impl ConfirmationQueue {
     }
     /// Returns whether a confirmation round is in progress.
     #[must_use]
-    pub fn in_round(&self) -> bool {
+    pub(crate) fn in_round(&self) -> bool {
         !self.round.is_empty()
     }
     /// Returns whether requests are queued and no round is in progress.
     #[must_use]
-    pub fn wants_round(&self) -> bool {
+    pub(crate) fn wants_round(&self) -> bool {
         self.round.is_empty() && !self.next.is_empty()
     }
     /// Removes and returns the next request that is confirmed and whose preceding proposals have all committed.
-    pub fn pop(&mut self, committed: Zxid) -> Option<SyncOrigin> {
+    pub(crate) fn pop(&mut self, committed: Zxid) -> Option<SyncOrigin> {
         if let Some(origin) = self.free.pop_front() {
             return Some(origin);
         }

@@ -40,7 +40,7 @@ impl Contact {
 impl Leader {
     /// Returns whether this leader cannot commit anything until more voters join it.
     #[must_use]
-    pub fn lacks_quorum(&self) -> bool {
+    pub(crate) fn lacks_quorum(&self) -> bool {
         self.mode == Mode::Ensemble && (self.contact.short || !self.established())
     }
 
@@ -66,13 +66,13 @@ impl Leader {
 
     /// Returns the time in ms since this leader was elected.
     #[must_use]
-    pub fn waits_for(&self, now: Millis) -> Millis {
+    pub(crate) fn waits_for(&self, now: Millis) -> Millis {
         now - self.contact.elected
     }
 
     /// Returns whether the most recently dropped learners had timed out.
     #[must_use]
-    pub const fn heard_nothing(&self) -> bool {
+    pub(crate) const fn heard_nothing(&self) -> bool {
         self.contact.silence
     }
 
@@ -91,13 +91,6 @@ impl Leader {
     pub fn pending_syncs(&self) -> usize {
         self.confirm.waiting()
     }
-    /// Returns the number of synced followers and the number of synced observers.
-    #[must_use]
-    pub fn synced_learners(&self) -> (usize, usize) {
-        let up = self.handlers.values().filter(|h| h.synced());
-        up.fold((0, 0), |(f, o), h| if h.observer { (f, o + 1) } else { (f + 1, o) })
-    }
-
     /// Sends a heartbeat to Quorate learners that are waiting for their sync. ZooKeeper learners would treat a PING at
     /// this stage as an error. These PINGs are not echoed, so they are not counted.
     pub(super) fn ping_waiting(&mut self, ctx: &mut Ctx<'_>) {

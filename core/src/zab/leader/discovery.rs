@@ -156,7 +156,7 @@ impl Leader {
     }
 
     /// Counts the leader's own acceptance of the new epoch, now that it is durable.
-    pub fn epoch_accepted(&mut self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn epoch_accepted(&mut self, ctx: &mut Ctx<'_>) {
         if self.phase != Phase::Promising || self.discovery.is_accepted {
             return;
         }
@@ -250,7 +250,7 @@ impl Leader {
 
     /// Returns the highest accepted epoch that this leader knows of.
     #[must_use]
-    pub const fn highest_accepted_epoch(&self) -> Epoch {
+    pub(crate) const fn highest_accepted_epoch(&self) -> Epoch {
         self.discovery.highest_accepted_epoch
     }
 
@@ -336,7 +336,7 @@ impl Leader {
     }
 
     /// Counts the leader's own ACK of NEWLEADER, now that the current epoch is durable.
-    pub fn epoch_current(&mut self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn epoch_current(&mut self, ctx: &mut Ctx<'_>) {
         if self.phase != Phase::Syncing {
             return;
         }

@@ -110,7 +110,7 @@ pub struct Handler {
     pub accepted: Epoch,
     /// Whether the learner had already accepted this epoch, possibly from another leader. If so, its ACKEPOCH does not
     /// count.
-    pub promised_before: bool,
+    pub(crate) promised_before: bool,
     /// When the learner last showed that it is alive, by sending a packet or by draining a backlog.
     pub heard_ms: Millis,
     /// Whether the learner sends its clock reading in each echo, and expects it back in CONTACT.
@@ -130,7 +130,7 @@ pub struct Handler {
     pub undrained: usize,
     /// An upper bound on the queued bytes that belong to the initial sync. They are queued all at once and do not count
     /// against the queue limit.
-    pub handed: usize,
+    pub(crate) handed: usize,
     /// The last zxid that was queued as part of the sync.
     pub sent: Zxid,
     /// COMMIT and INFORM packets that are held back between NEWLEADER and UPTODATE, because they crash ZooKeeper 3.8
@@ -147,7 +147,7 @@ pub struct Handler {
     /// The newest proposal that the learner has not acknowledged; zero if there is none.
     pub(crate) unacknowledged: Zxid,
     /// The newest proposal that a non-Quorate learner has not acknowledged; zero if there is none.
-    pub owes: Zxid,
+    pub(crate) owes: Zxid,
     /// ACKs of proposals that arrived before the ACK of NEWLEADER (ZOOKEEPER-4685).
     pub early_acks: Vec<Zxid>,
     /// The number of PINGs queued since UPTODATE, and the number of echoes received.
@@ -219,13 +219,13 @@ impl Handler {
     /// Returns the server whose client sent a forwarded request. A Quorate observer master encodes the observer's id in
     /// the packet's `zxid`.
     #[must_use]
-    pub fn speaks_for(&self, zxid: Zxid) -> Sid {
+    pub(crate) fn speaks_for(&self, zxid: Zxid) -> Sid {
         let observer = if self.ours { decode_observer_id(zxid) } else { None };
         observer.or(self.sid).expect("a synced learner has identified itself")
     }
 
     /// Records that the learner made progress: it sent something other than a heartbeat, or it consumed queued data.
-    pub fn advances(&mut self, now: Millis) {
+    pub(crate) fn advances(&mut self, now: Millis) {
         self.heard_ms = now;
         self.advanced_ms = now;
     }
@@ -285,7 +285,7 @@ impl Handler {
     }
 
     /// Queues the PROPOSAL and the COMMIT of a transaction during the sync.
-    pub fn send_history(&mut self, out: &mut Outbox, record: &Record) {
+    pub(crate) fn send_history(&mut self, out: &mut Outbox, record: &Record) {
         debug_assert!(record.zxid > self.sent, "the sync sends each transaction once and in order");
         self.packets.sent += 2;
         self.undrained += send_proposal_and_commit(out, self.link, record);
@@ -326,7 +326,7 @@ impl Handler {
     /// later one (docs/protocol/quorum.md 6). Quorate delays the SYNC response for a round of PINGs, so it must also
     /// hold back the commits of later proposals. An observer master relays packets in the order of arrival, so it needs
     /// the same ordering for its ZooKeeper observers.
-    pub fn sync_arrived(&mut self, last_proposed: Zxid) {
+    pub(crate) fn sync_arrived(&mut self, last_proposed: Zxid) {
         if !self.ours || self.relays_java_syncs {
             self.syncs.push_back((last_proposed, Vec::new()));
         } else {
@@ -335,7 +335,7 @@ impl Handler {
     }
 
     /// Queues the response to the oldest pending `sync`, followed by the commits that were held back for it.
-    pub fn sync_done(&mut self, out: &mut Outbox) {
+    pub(crate) fn sync_done(&mut self, out: &mut Outbox) {
         self.send(out, kind::SYNC, Zxid::ZERO, None);
         if self.unordered_syncs > 0 {
             self.unordered_syncs -= 1;
@@ -349,7 +349,7 @@ impl Handler {
 
     /// Queues the COMMIT or INFORM for a transaction, or holds it back until UPTODATE or an earlier `sync` response is
     /// sent.
-    pub fn queue_commit(&mut self, out: &mut Outbox, record: &Record) {
+    pub(crate) fn queue_commit(&mut self, out: &mut Outbox, record: &Record) {
         let (packet_kind, data) =
             if self.observer { (kind::INFORM, Some(&record.payload[..])) } else { (kind::COMMIT, None) };
         self.packets.sent += 1;
@@ -387,7 +387,7 @@ impl Handler {
     }
 
     /// Queues UPTODATE, followed by the commits that were held back for it.
-    pub fn up_to_date(&mut self, out: &mut Outbox) {
+    pub(crate) fn up_to_date(&mut self, out: &mut Outbox) {
         assert_eq!(self.stage, Stage::Acked, "UPTODATE follows ACK(NEWLEADER)");
         self.stage = Stage::Up;
         self.pings = (0, 0);

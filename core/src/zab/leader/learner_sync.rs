@@ -164,7 +164,7 @@ impl Leader {
     }
 
     /// Sends the next chunk of a snapshot file to the learner that is being synced through `reader`.
-    pub fn snapshot_data(&mut self, reader: ReaderId, bytes: bytes::Bytes, end: bool, ctx: &mut Ctx<'_>) {
+    pub(crate) fn snapshot_data(&mut self, reader: ReaderId, bytes: bytes::Bytes, end: bool, ctx: &mut Ctx<'_>) {
         let Some(link) = self.reader_link(reader) else { return };
         self.with_handler(link, ctx, |leader, h, ctx| {
             h.undrained += bytes.len();
@@ -181,7 +181,7 @@ impl Leader {
     }
 
     /// Handles a read error on a file from which a learner is being synced.
-    pub fn reader_failed(&mut self, reader: ReaderId, ctx: &mut Ctx<'_>) {
+    pub(crate) fn reader_failed(&mut self, reader: ReaderId, ctx: &mut Ctx<'_>) {
         let Some(link) = self.reader_link(reader) else {
             // The learner noticed the corruption first and disconnected. It will be back for another snapshot.
             ctx.disk.close_reader(reader);
@@ -224,7 +224,7 @@ impl Leader {
     }
 
     /// Sends a chunk of the log on disk to the learner that is being synced through `reader`.
-    pub fn log_records(&mut self, reader: ReaderId, chunk: &LogChunk, ctx: &mut Ctx<'_>) {
+    pub(crate) fn log_records(&mut self, reader: ReaderId, chunk: &LogChunk, ctx: &mut Ctx<'_>) {
         let LogChunk { records, ends } = chunk;
         let Some(link) = self.reader_link(reader) else { return };
         self.with_handler(link, ctx, |leader, h, ctx| {

@@ -248,7 +248,7 @@ impl Leader {
     }
     /// Returns the zxid of the last transaction that this leader has proposed or inherited.
     #[must_use]
-    pub fn last_known(&self) -> Zxid {
+    pub(crate) fn last_known(&self) -> Zxid {
         if self.last_proposed.counter() == 0 || self.last_proposed < self.initial {
             self.initial
         } else {
@@ -261,7 +261,7 @@ impl Leader {
     /// Returns the zxid of the next proposal, or `None` if the counter is exhausted and a new epoch is needed (Z17). A
     /// standalone server needs no election and simply moves to the next epoch.
     #[must_use]
-    pub fn next_zxid(&self, cfg: &PeerConfig) -> Option<Zxid> {
+    pub(crate) fn next_zxid(&self, cfg: &PeerConfig) -> Option<Zxid> {
         let epoch_len = cfg.limits.epoch_len;
         plant!(cfg.mutants, EpochHasOneTxnTooMany => let epoch_len = epoch_len.saturating_add(1));
         plant!(cfg.mutants, EpochGoesOnBehindCounterEnd => return Some(self.last_proposed.next()));

@@ -34,7 +34,7 @@ pub(super) struct PendingReconfig {
 impl Leader {
     /// Returns whether a reconfiguration is in progress. Only one may run at a time.
     #[must_use]
-    pub const fn changes_members(&self) -> bool {
+    pub(crate) const fn changes_members(&self) -> bool {
         self.change.is_some()
     }
 

@@ -60,7 +60,7 @@ impl Transfer {
 
 impl Leader {
     /// Starts a leader transfer to the follower `to`, or to the most suitable one. Returns the likely transferee.
-    pub fn yield_to(&mut self, to: Option<Sid>, ctx: &mut Ctx<'_>) -> Result<Sid, &'static str> {
+    pub(crate) fn yield_to(&mut self, to: Option<Sid>, ctx: &mut Ctx<'_>) -> Result<Sid, &'static str> {
         if !self.established() || self.is_leaving() {
             return Err("this server is not an established leader, or a leader transfer is already in progress");
         }
@@ -129,14 +129,14 @@ impl Leader {
 
     /// Returns whether a transfer was requested but no eligible follower is left.
     #[must_use]
-    pub fn leaves_nobody(&self, quorums: &Verifier) -> bool {
+    pub(crate) fn leaves_nobody(&self, quorums: &Verifier) -> bool {
         matches!(self.successor, Some(Transferee::Asked(..))) && self.candidates(quorums).next().is_none()
     }
 
     /// Returns the transferee once this leader is ready to step down. `applied` is the last zxid applied to the local
     /// tree.
     #[must_use]
-    pub fn hands_over_to(&self, applied: Zxid, quorums: &Verifier) -> Option<Sid> {
+    pub(crate) fn hands_over_to(&self, applied: Zxid, quorums: &Verifier) -> Option<Sid> {
         match self.successor? {
             Transferee::Designated(sid) => self.change.is_none().then_some(sid),
             Transferee::Asked(transfer) => {
@@ -155,7 +155,7 @@ impl Leader {
 
     /// Sends SUCCESSOR to the Quorate learners, unless a reconfiguration has already named the new leader. ZooKeeper
     /// learners hold an election instead.
-    pub fn announce_transferee(&self, next: Sid, ctx: &mut Ctx<'_>) {
+    pub(crate) fn announce_transferee(&self, next: Sid, ctx: &mut Ctx<'_>) {
         if let Some(Transferee::Designated(_)) = self.successor {
             return;
         }

@@ -91,7 +91,7 @@ impl Learner {
     /// A Quorate leader may consider the session ended because another server refused it; ZooKeeper leaders keep no
     /// such record. The message is a forwarded client ping, which learners otherwise answer themselves. The leader
     /// echoes it.
-    pub fn resumed_at_home(&mut self, session: SessionId, ctx: &mut Ctx<'_>) -> bool {
+    pub(crate) fn resumed_at_home(&mut self, session: SessionId, ctx: &mut Ctx<'_>) -> bool {
         if self.leader_runs_quorate() {
             self.forward(&ForwardedRequest { session, cxid: 0, op: Opcode::Ping.code(), body: &[] }, &[], ctx);
         }

@@ -225,7 +225,7 @@ impl Learner {
     }
     /// Returns whether the sync with this leader used a full snapshot.
     #[must_use]
-    pub fn took_snapshot(&self) -> bool {
+    pub(crate) fn took_snapshot(&self) -> bool {
         matches!(self.base, SyncBase::Snapshot { .. })
     }
     /// Returns whether `link` is the link to the leader.
@@ -461,7 +461,7 @@ impl Learner {
     }
 
     /// Sends ACKEPOCH, now that the new accepted epoch is durable.
-    pub fn epoch_accepted(&mut self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn epoch_accepted(&mut self, ctx: &mut Ctx<'_>) {
         if matches!(self.stage, Stage::Accepting) {
             self.ack_epoch(ctx.disk.current_epoch(), ctx);
             self.resume_processing(ctx);

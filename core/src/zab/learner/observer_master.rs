@@ -39,7 +39,7 @@ pub(super) struct ObserverMaster {
 
 impl Learner {
     /// Starts accepting observers if `observerMasterPort` is configured. Called when this follower has synced.
-    pub fn serve_observers(&mut self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn serve_observers(&mut self, ctx: &mut Ctx<'_>) {
         // A packet that has arrived together with UPTODATE may have ended the connection to the leader.
         let own = ctx.cfg.ensemble.as_ref().filter(|_| self.conn.is_some()).and_then(|own| own.member(ctx.cfg.sid));
         if let (Some(port), Some(own), None, false) = (ctx.cfg.observer_port, own, &self.relay, self.is_observer()) {
@@ -65,17 +65,17 @@ impl Learner {
         self.relay.as_ref().map(|relay| &relay.zab)
     }
     /// Returns the leader side that serves observers, mutably, so that it can be given disk and link events.
-    pub fn observers_mut(&mut self) -> Option<&mut Leader> {
+    pub(crate) fn observers_mut(&mut self) -> Option<&mut Leader> {
         self.relay.as_mut().map(|relay| &mut relay.zab)
     }
     /// Returns whether `link` is a link to an observer.
     #[must_use]
-    pub fn has_observer_on(&self, link: LinkId) -> bool {
+    pub(crate) fn has_observer_on(&self, link: LinkId) -> bool {
         self.observers().is_some_and(|zab| zab.handlers.contains_key(&link))
     }
 
     /// Handles an event on a link of the observer master port.
-    pub fn observer_link(&mut self, link: LinkId, event: LinkEvent<'_>, ctx: &mut Ctx<'_>) {
+    pub(crate) fn observer_link(&mut self, link: LinkId, event: LinkEvent<'_>, ctx: &mut Ctx<'_>) {
         if let Some(zab) = self.observers_mut() {
             zab.on_link(link, event, ctx);
         }
@@ -83,12 +83,12 @@ impl Learner {
 
     /// Returns when [`Learner::tick_observers`] must next be called.
     #[must_use]
-    pub fn observers_deadline(&self) -> Option<Millis> {
+    pub(crate) fn observers_deadline(&self) -> Option<Millis> {
         self.observers().map(Leader::next_deadline)
     }
 
     /// Runs the timers of the observer connections that are due.
-    pub fn tick_observers(&mut self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn tick_observers(&mut self, ctx: &mut Ctx<'_>) {
         if let Some(zab) = self.observers_mut() {
             zab.tick(ctx);
         }
@@ -119,7 +119,7 @@ impl Learner {
     // ----- requests from observers -------------------------------------------------------------------------------
 
     /// Forwards a request from an observer's client to the leader.
-    pub fn forward_observer_request(&mut self, request: &ClientRequest<'_>, ctx: &mut Ctx<'_>) {
+    pub(crate) fn forward_observer_request(&mut self, request: &ClientRequest<'_>, ctx: &mut Ctx<'_>) {
         let ClientRequest { session, cxid, op, body, ids, origin, .. } = *request;
         let from = if let Origin::Learner(sid) = origin { encode_observer_id(sid) } else { Zxid::NONE };
         self.forward_from(from, &ForwardedRequest { session, cxid, op, body }, ids, ctx);
@@ -127,7 +127,7 @@ impl Learner {
 
     /// Forwards a `sync` from an observer's client. For a ZooKeeper observer it carries the observer's id, and the
     /// leader then lets no commit of a later request overtake the response (see `Handler::sync_arrived`).
-    pub fn forward_observer_sync(&mut self, link: LinkId, ctx: &mut Ctx<'_>) {
+    pub(crate) fn forward_observer_sync(&mut self, link: LinkId, ctx: &mut Ctx<'_>) {
         plant!(ctx.cfg.mutants, FollowerAnswersSyncsOfObservers => return self.answer_sync(link, ctx));
         if let Some(relay) = &mut self.relay {
             relay.syncs.push_back(Some(link));
@@ -140,7 +140,7 @@ impl Learner {
     }
 
     /// Forwards an observer's REVALIDATE to the leader.
-    pub fn forward_observer_revalidation(
+    pub(crate) fn forward_observer_revalidation(
         &mut self,
         (link, from): (LinkId, Sid),
         session: SessionId,
@@ -152,7 +152,7 @@ impl Learner {
     }
 
     /// Tells the leader that a local session was resumed on the observer that owns it.
-    pub fn forward_observer_resume(&mut self, link: LinkId, session: SessionId, ctx: &mut Ctx<'_>) {
+    pub(crate) fn forward_observer_resume(&mut self, link: LinkId, session: SessionId, ctx: &mut Ctx<'_>) {
         if let Some(relay) = &mut self.relay {
             relay.returning.insert(session, link);
         }

@@ -27,7 +27,7 @@ impl Learner {
     }
 
     /// Continues the sync, now that the intent to raise the epoch is durable.
-    pub fn intent_durable(&mut self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn intent_durable(&mut self, ctx: &mut Ctx<'_>) {
         if matches!(self.stage, Stage::Persisting(PersistStep::Intent)) {
             self.install(ctx);
         }
@@ -102,7 +102,7 @@ impl Learner {
     }
 
     /// Acknowledges NEWLEADER, now that the current epoch is durable.
-    pub fn epoch_current(&mut self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn epoch_current(&mut self, ctx: &mut Ctx<'_>) {
         if matches!(self.stage, Stage::Persisting(PersistStep::Epoch)) {
             plant!(ctx.cfg.mutants, CurrentEpochBeforeHistory => if ctx.history.last() > ctx.disk.last_logged() {
                 return self.log_history(ctx);

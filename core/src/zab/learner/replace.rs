@@ -9,14 +9,14 @@ use crate::zab::learner::{Connection, Learner, Stage};
 impl Learner {
     /// Returns whether a full snapshot has been requested or is arriving, and is not completely loaded yet.
     #[must_use]
-    pub const fn awaits_tree(&self) -> bool {
+    pub(crate) const fn awaits_tree(&self) -> bool {
         let before =
             matches!(self.stage, Stage::Connecting { .. } | Stage::LeaderInfo | Stage::Accepting | Stage::Start);
         (self.clean && before) || matches!(self.stage, Stage::Snapshot(..))
     }
     /// Returns whether the sync used a full snapshot from a non-Quorate server.
     #[must_use]
-    pub fn has_tree_of_another_implementation(&self) -> bool {
+    pub(crate) fn has_tree_of_another_implementation(&self) -> bool {
         self.took_snapshot() && !self.leader_runs_quorate()
     }
 
@@ -38,7 +38,7 @@ impl Learner {
     /// Handles a tree digest mismatch. The first time, the learner requests a full snapshot at once. If the mismatch
     /// recurs, it stops serving clients and retries with exponential backoff. Meanwhile it keeps following, because the
     /// leader may need its vote.
-    pub fn replace_tree(&mut self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn replace_tree(&mut self, ctx: &mut Ctx<'_>) {
         plant!(ctx.cfg.mutants, ObserversKeptDuringResync => self.planted.relay = self.relay.take());
         // The observers would miss the commits that the snapshot replaces, or be synced from the diverged tree.
         self.disconnect_observers(ctx);

@@ -98,7 +98,7 @@ impl Learner {
     }
 
     /// Resumes reading if possible, now that received snapshot bytes have been written to disk.
-    pub fn incoming_drained(&mut self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn incoming_drained(&mut self, ctx: &mut Ctx<'_>) {
         self.update_flow_control(ctx);
     }
 

@@ -13,7 +13,7 @@ const TRANSFER_EXTRA_TRIES: u32 = 4;
 impl Learner {
     /// Marks the leader as a transferee. It learns of the transfer at the same time as this learner, so it may not be
     /// listening yet.
-    pub const fn expect_transferee(&mut self) {
+    pub(crate) const fn expect_transferee(&mut self) {
         self.retries_quickly = true;
     }
 
@@ -36,7 +36,7 @@ impl Learner {
     }
 
     /// Checks that a leader transfer can be requested from the leader.
-    pub fn can_request_leadership(&self) -> Result<(), &'static str> {
+    pub(crate) fn can_request_leadership(&self) -> Result<(), &'static str> {
         if !self.is_synced() {
             return Err("this server is not in sync with the leader");
         }
