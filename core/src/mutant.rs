@@ -3,7 +3,7 @@
 //!
 //! A bug is planted with a `plant!` statement, which does nothing without the `mutants` feature. Deleting every such
 //! statement leaves the code as one would write it anyway. A longer body, and state that only a bug needs, go into the
-//! module's `planted.rs`. `sim/src/spec/catalogue` lists which catalogue entries are planted, and why the others are not.
+//! module's `planted.rs`. `tests/tools/catalogue.toml` lists which catalogue entries are planted, and why the others are not.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! The longer bodies of the planted bugs in this module (`sim/src/spec/catalogue`).
+//! The longer bodies of the planted bugs in this module (`tests/tools/catalogue.toml`).
 
 use crate::event::Outbox;
 use crate::front::conn::{Conn, RequestState};
