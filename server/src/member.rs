@@ -123,7 +123,7 @@ pub(crate) fn assemble<M: Machine, H: Host<M>>(
         quorate_tls::watch(keys, family != "servers" || config.tls.reload)?;
     }
     let config = Arc::new(config);
-    let host = ServerHost::new(Arc::clone(&config), listener).answering(queries).mortal(killed);
+    let host = ServerHost::new(Arc::clone(&config), listener).answering(queries).killed_by(killed);
     let host = host.marking(listeners.running_query());
     let host = readiness.iter().fold(host, |host, readiness| readiness.extending_stops_of(host));
     let client_ports = Arc::new(http::BoundPorts::default());

@@ -42,21 +42,9 @@ const REFUSED: &[(&str, &str)] = &[
     ("whoever", "the actor's name"),
 ];
 
-/// Names that contain a refused word but cannot change: released fields, variants, methods and JSON values.
-const FROZEN: &[&str] = &[
-    "MembersInForce",
-    "Mended",
-    "SessionIdsBeginAnew",
-    "StandstillCountsAsSilence",
-    "asker",
-    "deed",
-    "in_force",
-    "in_step",
-    "mortal",
-];
-
-/// Text that contains a refused word but cannot change, or only looks like one.
-const FROZEN_TEXT: &[&str] = &["\"created anew\"", "quorate_server::crew", "table::find"];
+/// Names with a refused word that users' programs or stored scenarios contain.
+const USERS_NAMES: &[&str] =
+    &["MembersInForce", "Mended", "SessionIdsBeginAnew", "StandstillCountsAsSilence", "in_step"];
 
 /// Splits text into lower-case words, also at underscores and at the capitals of camel case.
 fn words(text: &str) -> Vec<String> {
@@ -79,11 +67,12 @@ fn words(text: &str) -> Vec<String> {
 fn refused(line: &str) -> Option<&'static (&'static str, &'static str)> {
     // The `in` of a Rust loop is not part of a phrase.
     let line = if line.trim_start().starts_with("for ") { &line.replacen(" in ", " of ", 1) } else { line };
-    let line = FROZEN_TEXT.iter().fold(line.to_owned(), |line, text| line.replace(text, ""));
+    // A JSON value of `quorate snapshot`, and a name that only looks like a refused one.
+    let line = line.replace("\"created anew\"", "").replace("table::find", "");
     let is_name = |c: char| c.is_alphanumeric() || "_-.".contains(c);
     // Scenario files keep their names, because users' scripts refer to them.
-    let is_frozen = |name: &str| name.contains(".json") || name.split('.').any(|part| FROZEN.contains(&part));
-    let kept: Vec<&str> = line.split(|c| !is_name(c)).map(|name| if is_frozen(name) { "x" } else { name }).collect();
+    let is_users = |name: &str| name.contains(".json") || name.split('.').any(|part| USERS_NAMES.contains(&part));
+    let kept: Vec<&str> = line.split(|c| !is_name(c)).map(|name| if is_users(name) { "x" } else { name }).collect();
     let text = format!(" {} ", words(&kept.join(" ")).join(" "));
     REFUSED.iter().find(|(phrase, _)| {
         let (start, any_ending) = phrase.strip_suffix('*').map_or((*phrase, false), |start| (start, true));

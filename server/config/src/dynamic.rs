@@ -93,7 +93,7 @@ impl DynamicFiles {
     }
 
     /// Updates the files after a configuration has become active.
-    pub fn in_force(&mut self, version: i64, text: &str) -> io::Result<()> {
+    pub fn activate(&mut self, version: i64, text: &str) -> io::Result<()> {
         let members = Ensemble::read(text).unwrap_or_default();
         let own = members.member(self.me);
         self.was_member |= own.is_some();
@@ -324,7 +324,7 @@ mod tests {
         };
 
         let mut joiner = start(3);
-        joiner.in_force(4, &format!("{MEMBERS}\nversion=4")).unwrap();
+        joiner.activate(4, &format!("{MEMBERS}\nversion=4")).unwrap();
         assert_eq!(
             file("zoo.cfg").as_deref(),
             Some(first),
@@ -334,7 +334,7 @@ mod tests {
         let mut member = start(1);
         member.proposed(&format!("{MEMBERS}\nversion=5")).unwrap();
         assert!(file("zoo.cfg.dynamic.next").unwrap().ends_with("version=5"));
-        member.in_force(5, &format!("{MEMBERS}\nversion=5")).unwrap();
+        member.activate(5, &format!("{MEMBERS}\nversion=5")).unwrap();
         assert_eq!(file("zoo.cfg.dynamic.5").as_deref(), Some(MEMBERS));
         assert_eq!((file("zoo.cfg.dynamic.next"), file("zoo.cfg.bak").as_deref()), (None, Some(first)));
         let points = dir.canonicalize().unwrap().join("zoo.cfg.dynamic.5");
@@ -343,7 +343,7 @@ mod tests {
         member.proposed(&format!("{MEMBERS}\nversion=5")).unwrap();
         assert_eq!(file("zoo.cfg.dynamic.next"), None, "the configuration is already active");
         member.proposed(&format!("{MEMBERS}\nversion=100000006")).unwrap();
-        member.in_force(5, &format!("{MEMBERS}\nversion=5")).unwrap();
+        member.activate(5, &format!("{MEMBERS}\nversion=5")).unwrap();
         member.term_begins(1).unwrap();
         assert!(file("zoo.cfg.dynamic.next").is_some(), "a restart must keep the pending proposal");
         member.term_begins(2).unwrap();
@@ -357,7 +357,7 @@ mod tests {
         member.inherited(None).unwrap();
         assert_eq!(file("zoo.cfg.dynamic.next"), None, "the epoch started without the proposal");
 
-        member.in_force(6, "server.2=b:1:2:participant\nversion=6").unwrap();
+        member.activate(6, "server.2=b:1:2:participant\nversion=6").unwrap();
         assert!(file("zoo.cfg").unwrap().contains("dynamic.6"), "the files must record the server's removal");
         fs::remove_dir_all(&dir).unwrap();
     }

@@ -173,7 +173,7 @@ impl ServerHost {
     /// Makes the server killable: if `killed` is set when the event loop is woken, the thread unwinds at once with
     /// [`Killed`].
     #[must_use]
-    pub fn mortal(mut self, killed: Arc<AtomicBool>) -> Self {
+    pub fn killed_by(mut self, killed: Arc<AtomicBool>) -> Self {
         self.killed = killed;
         self
     }
@@ -187,7 +187,7 @@ impl ServerHost {
         PeerStatusProvider {
             peer: &machine.peer,
             now,
-            asker: caller,
+            caller,
             config: &self.config,
             metrics: &self.metrics,
             leading_since: self.role_since.unwrap_or(now.mono_ms),

@@ -62,7 +62,7 @@ impl MemberFiles {
                     Ok(())
                 }
                 MembershipEvent::Proposed(text) => files.proposed(&text),
-                MembershipEvent::Active(version, text) => files.in_force(version, &text),
+                MembershipEvent::Active(version, text) => files.activate(version, &text),
                 MembershipEvent::Inherited(text) => files.inherited(text.as_deref()),
                 MembershipEvent::EpochStarted(epoch) => files.term_begins(epoch),
             };

@@ -38,7 +38,6 @@ use digest::Digest;
 pub use format::MAGIC;
 use format::{Call, Header, StartPoint, put_call};
 use images::ImageSchedule;
-pub(crate) use writer::with_suffix;
 use writer::{Frame, Image, Part, Writer};
 
 /// The size in bytes at which a frame is passed to the writer thread.

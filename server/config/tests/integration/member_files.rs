@@ -74,7 +74,7 @@ impl Server {
                 self.member_since = Some(version);
             }
             let files = self.files.as_mut().expect("the server was started");
-            files.in_force(version, &text(content, version)).expect("write the active configuration");
+            files.activate(version, &text(content, version)).expect("write the active configuration");
         }
         if let Some(Some(next)) = changed.get(NEXT) {
             self.files

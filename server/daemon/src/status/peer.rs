@@ -43,7 +43,7 @@ pub struct PeerStatusProvider<'a> {
     pub now: Now,
     /// The address of the client that sent the four-letter word. It counts as a connection, although the state machine
     /// no longer tracks it.
-    pub asker: Option<SocketAddr>,
+    pub caller: Option<SocketAddr>,
     /// The server's configuration.
     pub config: &'a ServerConfig,
     /// The server's counters and summaries.
@@ -189,7 +189,7 @@ impl StatusProvider for PeerStatusProvider<'_> {
             latency: latency(&stats.latency),
             received: stats.received,
             sent: stats.sent,
-            connections: front.connection_count() + usize::from(self.asker.is_some()),
+            connections: front.connection_count() + usize::from(self.caller.is_some()),
             outstanding: front.outstanding() as u64,
             zxid: self.peer.applied_zxid(),
             node_count: self.peer.tree().node_count() as u64 + 1,
@@ -197,7 +197,7 @@ impl StatusProvider for PeerStatusProvider<'_> {
         }
     }
     fn connections(&self) -> Vec<Connection> {
-        let caller = self.asker.map(|remote| Connection {
+        let caller = self.caller.map(|remote| Connection {
             remote,
             reading: false,
             queued: 0,
