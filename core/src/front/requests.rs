@@ -60,8 +60,10 @@ impl Front {
                     }
                     if let Err(wait) = self.admit(slot, frame, ctx) {
                         self.begin_wait(slot, wait, ctx.now.mono_ms);
-                        // A client whose request has to wait is still active.
-                        touched |= !self.conns[slot].moved && !self.lacks_enforced_auth(slot, ctx.cfg);
+                        // A client whose request has to wait is active, unless that request is an old one.
+                        let conn = &self.conns[slot];
+                        touched |=
+                            !conn.account.is_read_past() && !conn.moved && !self.lacks_enforced_auth(slot, ctx.cfg);
                         break;
                     }
                     at += 4 + len;
