@@ -387,7 +387,7 @@ mod tests {
     use crate::scenario::Scenario;
 
     /// The settings in which the servers of a scenario may differ from the defaults, each group with its reason.
-    const DIFFERENCES: [&str; 4] = [
+    const DIFFERENCES: [&str; 5] = [
         // Every server has its own, and the checks need the trace.
         "sid ensemble seed trace",
         // A simulated tick is short, and these are in proportion to it.
@@ -398,6 +398,8 @@ mod tests {
          snapshot_log_permille small_snapshot snapshot_pace prealloc_bytes chunk_bytes",
         // A scenario need not ask for TTL znodes, or for many clients.
         "extended_types max_client_cnxns",
+        // Stored scenarios expect quota-exceeded unless they have `budget_bad_arguments`.
+        "budget_error",
     ];
 
     /// Returns the names of the innermost fields that differ.
