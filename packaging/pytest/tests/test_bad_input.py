@@ -117,7 +117,7 @@ def test_a_broken_guarantee_is_not_blamed_on_the_application(run, pytester):
     pytester.makefile(
         ".json",
         lies="""{
-            "schema": "quorate-scenario/2", "generator": 3, "duration": "6s", "checks": {"beyond_fault_model": true},
+            "schema": "quorate-scenario/2", "duration": "6s", "checks": {"beyond_fault_model": true},
             "faults": [
                 {"at": "0s", "do": "lying-disk", "node": "all"},
                 {"at": "3s", "do": "crash", "node": "all", "for": "500ms"}

@@ -117,7 +117,7 @@ class WithQuorateTest extends Harness {
     }
 
     private static void writeScenario(String more) throws Exception {
-        Files.writeString(Path.of(SCENARIO), ("{'schema': 'quorate-scenario/2', 'generator': 3, 'name': 'lost-reply', "
+        Files.writeString(Path.of(SCENARIO), ("{'schema': 'quorate-scenario/2', 'name': 'lost-reply', "
                 + "'topology': {'servers': 1}, 'timing': {'tick': '500ms'}, 'faults': [{'at': "
                 + "{'request': 'write', 'n': 1}, 'do': 'drop-reply', 'client': 'sender'}], " + more + "}")
                 .replace('\'', '"'));
