@@ -202,7 +202,8 @@ impl Lines {
             next.throttled_since.get_or_insert(now);
         }
         let is_whole = (1..=account.buffered.unparsed).contains(&account.buffered.first_frame);
-        if is_whole && wait.is_some_and(|wait| wait != Wait::Output) {
+        // The throttler counts its time for all buffered requests, so none may arrive meanwhile.
+        if is_whole && next.throttled_since.is_none() && wait.is_some_and(|wait| wait != Wait::Output) {
             next.waiting_since.get_or_insert(now);
         } else {
             next.end_long_wait();
