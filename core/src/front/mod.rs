@@ -501,12 +501,14 @@ impl Front {
         let Some(slot) = self.slot(link) else { return };
         let conn = &mut self.conns[slot];
         let (was_full, has_spooled) = (conn.unsent() > ctx.cfg.limits.client_output_bytes, !conn.spool.is_empty());
+        let is_read_past = conn.account.is_read_past();
         self.flow.output.drain(&mut conn.account, bytes, conn.spool.deferred_bytes());
         if has_spooled {
             self.send_spooled(slot, ctx);
         }
-        if was_full {
-            // The client's pings are not being read, so consuming output counts as activity instead.
+        if was_full || is_read_past {
+            // Consuming output counts as activity if the client's pings are not being read. The C client sends none
+            // while a request is outstanding, and stays for as long as it gets any frame.
             self.extend_idle_deadline(slot, ctx);
             let conn = &self.conns[slot];
             self.touch_if(conn.stage == Stage::Live && !conn.moved, self.session_info(slot), ctx);

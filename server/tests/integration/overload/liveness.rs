@@ -57,3 +57,18 @@ fn a_client_that_waits_for_a_rate_limit_must_ping() {
     let mut s = limited("1 writes/s per address");
     only_the_silent_client_expires(&mut s, &Request::Multi(vec![set("/", b""); 100]), |_| ());
 }
+
+/// The C client sends no ping while a request is outstanding, and events keep it from reconnecting.
+#[test]
+fn a_client_that_waits_and_takes_events_need_not_ping() {
+    let mut s = limited("1 writes/s per address");
+    let (waiting, writer) = (s.connect(), s.connect_from("10.0.0.2"));
+    s.ok(waiting, Request::AddWatch { path: Some("/".into()), mode: 1 });
+    s.send(waiting, &[Request::Multi(vec![set("/", b""); 30])]);
+    for _ in 0..10 {
+        s.sleep(Millis::from(TIMEOUT_MS) / 2);
+        s.ok(writer, set("/", b""));
+    }
+    assert!(s.closed.is_empty(), "{:?}", s.closed);
+    assert!(s.frames(waiting).iter().any(|frame| frame.xid == 1));
+}
