@@ -73,7 +73,7 @@ fn report(config: &ServerConfig, now: Millis) -> (String, Exit) {
     if config.http.is_local_by_default {
         out.push_str(
             "the admin server listens only on 127.0.0.1, so backups, probes and consoles on other machines do not \
-             reach it; admin.serverAddress changes that\n",
+             reach it, nor do status and may-stop; admin.serverAddress changes that\n",
         );
     }
     let _ = writeln!(out, "{}", quorate_config::settings::memory::describe(config));

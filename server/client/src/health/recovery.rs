@@ -9,8 +9,8 @@ fn finding(level: Severity, title: String, why: String, remedy: String) -> Findi
 }
 
 /// How to make members visible to the console and to `quorate may-stop`.
-pub(super) const CONFIGURE_ADDRESSES: &str =
-    "list the members’ admin servers in quorate.console.servers, or add client ports to the server.N lines";
+pub(super) const CONFIGURE_ADDRESSES: &str = "open the members’ admin servers to each other with admin.serverAddress, list them in quorate.console.servers, or \
+     add client ports to the server.N lines";
 
 /// Reports the members about which nothing is known.
 pub(super) fn unknown_members(all: &[ServerState]) -> Option<Finding> {

@@ -100,7 +100,7 @@ impl LocalMember {
             None if admin == Liveness::Silent && client != Liveness::Alive => Ok(self.yes(health::unresponsive())),
             None => Err(format!(
                 "cannot tell whether s{sid} may stop: {why}. No other member's admin server could tell either; check \
-                 admin.enableServer, admin.serverPort and quorate.console.servers"
+                 admin.serverAddress, admin.serverPort and quorate.console.servers"
             )),
         })
     }
