@@ -18,7 +18,7 @@ pub fn page() -> String {
          in `environment`, `zookeeper-env.sh` and `java.env` next to the file. The file overrides the environment, and \
          a\n\
          later line overrides an earlier one.\n\n\
-         An unknown key causes a warning. If ZooKeeper would start with a malformed value, Quorate interprets the \
+         An unknown key causes a warning, or an error if it looks like a security setting. If ZooKeeper would start with a malformed value, Quorate interprets the \
          value\n\
          the same way and logs a warning. Any other invalid value makes the server report the line and the expected\n\
          value, and exit with code 2.\n\n\

@@ -123,6 +123,12 @@ pub(super) static KEYS: &[Key] = &[
         "The JAAS section with the credentials that this server presents to other servers."),
     Key::new("quorum.auth.server.saslLoginContext", File, "section", "QuorumServer", text!(server_section),
         "The JAAS section that this server uses to authenticate other servers."),
+    Key::new("quorum.auth.learner.loginContext", Zookeeper, "section", "QuorumLearner",
+        Rule::NoEffect { same: &["QuorumLearner"], why: "ZooKeeper ignores it too; use quorum.auth.learner.saslLoginContext" },
+        "A common misspelling of quorum.auth.learner.saslLoginContext."),
+    Key::new("quorum.auth.server.loginContext", Zookeeper, "section", "QuorumServer",
+        Rule::NoEffect { same: &["QuorumServer"], why: "ZooKeeper ignores it too; use quorum.auth.server.saslLoginContext" },
+        "A common misspelling of quorum.auth.server.saslLoginContext."),
     Key::new("quorum.auth.kerberos.servicePrincipal", File, "principal", "zkquorum/localhost", text!(service),
         "The Kerberos service principal of the other servers. _HOST is replaced with each server's host name."),
 ];

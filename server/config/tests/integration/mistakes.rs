@@ -50,6 +50,8 @@ fn security_keys_that_zookeeper_has_are_known() {
         "ssl.sslProvider=OPENSSL",
         "ssl.client.keyStore.type=PEM",
         "ssl.quorum.server.trustStore.passwordPath=/p",
+        "quorum.auth.learner.loginContext=QuorumLearner",
+        "quorum.auth.server.loginContext=QuorumServer",
         "sasl.client=false",
         "sasl.clientconfig=Client",
         "kerberos.canonicalizeHostNames=true",
