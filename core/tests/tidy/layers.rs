@@ -123,13 +123,14 @@ const MODULES: &[(&str, Layers)] = &[
     (
         "server/config",
         &[
-            "admin_address args console fast_detection flags krb5 place problem system_properties",
+            "admin_address administrators args console fast_detection flags krb5 place problem system_properties",
             "jaas members principals properties",
             "dynamic kerberos settings users",
             "gssapi inactive key",
             "build",
             "join logins own_certificate paths removed schemes tls",
             "data_dir membership table",
+            "unknown",
             "client http launch reference stored",
             "client_tls",
         ],

@@ -46,7 +46,7 @@ impl UnknownSettings {
 
     /// Returns the warnings about keys that resemble a known one.
     pub(crate) fn suggestions(&self) -> Vec<String> {
-        let is_misspelt = |key: &&UnknownKey| table::similar(key.name()).is_some() && refusal(key.name()).is_none();
+        let is_misspelt = |key: &&UnknownKey| refusal(key.name()).is_none() && table::similar(key.name()).is_some();
         self.keys.iter().filter(is_misspelt).map(UnknownKey::warning).collect()
     }
 

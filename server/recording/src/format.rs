@@ -400,7 +400,7 @@ mod tests {
             steps_before: 7,
             digest: 9,
             now: Now { mono_ms: 1000, wall_ms: -5 },
-            config: PeerConfig { seed: 99, ..PeerConfig::default() },
+            config: PeerConfig { seed: 99, slow_request_ms: 0, ..PeerConfig::default() },
         };
         let mut inheriting = header.clone();
         inheriting.config.proposed = Ensemble::read("server.1=a:1:2\nversion=5").map(Configuration::new);

@@ -360,7 +360,7 @@ fn parse_errors_include_line_and_column() {
     };
     let cases: [(&[u8], &str); 3] = [
         (b"{\n \"\xfe\"}", "x.json:2:3: invalid UTF-8 (byte 0xfe)"),
-        (b"{\"schema\": \"quorate-scenario/1\",\n \"name\": \"x\"}", "x.json:1:1: expect: required field is missing"),
+        (b"{\n \"name\": \"x\"}", "x.json:1:1: schema: required field is missing"),
         (
             b"{\"schema\": \"quorate-scenario/1\", \"name\": \"x\",\n \"build\": {\"mutant\": \"K99\"}, \"expect\": {\"verdict\": \"pass\"}}",
             "x.json:2:22: build.mutant: unknown planted bug",

@@ -206,9 +206,9 @@ mod tests {
     #[test]
     fn snapshot_contains_log_prefix() {
         let text = r#"{"initial": {
-            "s1": {"log": ["1.1", "1.2", "1.3", "2.1"], "snapshot": "1.2", "acc": 2, "cur": 2},
+            "s1": {"log": ["1.1", "1.2", "1.3", "2.1"], "snapshots": ["1.2"], "acc": 2, "cur": 2},
             "s2": {"log": ["1.4"], "snapshots": ["1.3", "1.7"], "acc": 2, "cur": 2},
-            "s3": {"snapshot": "2.1", "acc": 2, "cur": 2}}}"#;
+            "s3": {"snapshots": ["2.1"], "acc": 2, "cur": 2}}}"#;
         let topology: Topology = serde_json::from_str(text).expect("valid");
         let histories = Histories::new(&topology);
         let z = |list: &[(u32, u32)]| list.iter().map(|(e, c)| Zxid::new((*e).into(), *c)).collect::<Vec<_>>();
@@ -225,7 +225,7 @@ mod tests {
     fn log_resumes_after_gap_and_foreign_snapshots_are_not_committed() {
         let text = r#"{"initial": {
             "s1": {"log": ["1.1", "1.2", "1.3", "1.4"], "snapshots": ["1.2", "1.4"], "acc": 1, "cur": 1, "left_by": "java"},
-            "s2": {"log": ["1.1", "1.7", "2.1"], "snapshot": "1.6", "acc": 2, "cur": 2}}}"#;
+            "s2": {"log": ["1.1", "1.7", "2.1"], "snapshots": ["1.6"], "acc": 2, "cur": 2}}}"#;
         let topology: Topology = serde_json::from_str(text).expect("valid");
         let histories = Histories::new(&topology);
         let z = |list: &[(u32, u32)]| list.iter().map(|(e, c)| Zxid::new((*e).into(), *c)).collect::<Vec<_>>();

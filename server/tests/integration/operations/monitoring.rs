@@ -53,7 +53,7 @@ fn used_metrics() -> BTreeSet<String> {
 #[test]
 fn every_metric_of_the_dashboard_and_the_alerts_has_a_value() {
     let (dir, members) = (TempDir::new("dashboard"), member_lines(2));
-    let lines = format!("{members}{STEADY_LEADER}{}", tls());
+    let lines = format!("{members}{STEADY_LEADER}quorate.administrator=ip:127.0.0.1\n{}", tls());
     let servers = [1, 2].map(|i| Server::start(&dir, i, free_ports(1), &lines));
     let states = servers.each_ref().map(|server| server.await_ready(200));
     let leader = &servers[states.iter().position(|state| state["state"] == "leader").unwrap()];

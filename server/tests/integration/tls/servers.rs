@@ -78,9 +78,9 @@ fn each_direction_can_have_its_own_stores() {
     let servers: Vec<Server> = (0..2).map(|at| plan.start(at, &format!("{shared}{outgoing}"))).collect();
     wait_until_serving(&servers);
     // This one connects with the certificate that is trusted only for accepting.
-    let stranger = plan.start(2, &shared);
+    let outsider = plan.start(2, &shared);
     eventually("the rejection", || servers[0].log().contains("TLS handshake").then_some(()));
-    assert_eq!(stranger.mode(), None);
+    assert_eq!(outsider.mode(), None);
 }
 
 #[test]
