@@ -186,7 +186,7 @@ pub struct Rules {
     pub upgrading: bool,
     /// The time in ms after which a container that never had a child may be deleted; 0 means never.
     pub never_used_ms: i64,
-    /// Whether a superDigest ([`SUPER`]) is configured.
+    /// Whether a superDigest (`SUPER`) is configured.
     pub super_digest: bool,
     /// Whether clients must authenticate, with SASL if `sasl` is set and with digest authentication otherwise.
     pub enforced_auth: bool,

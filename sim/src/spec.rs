@@ -401,7 +401,7 @@ pub struct Workload {
 #[serde(deny_unknown_fields, default)]
 #[non_exhaustive]
 pub struct Generate {
-    /// The weight of each operation ([`crate::spec::workload::OPS`]). If empty, the weights are generated from the
+    /// The weight of each operation (`crate::spec::workload::OPS`). If empty, the weights are generated from the
     /// seed.
     pub mix: BTreeMap<String, u32>,
     /// The number of znodes that clients use as registers.

@@ -173,7 +173,7 @@ pub enum DiskEvent {
     IncomingProgress,
     /// The incoming snapshot is durable and is the one that recovery would load. The older log files have been removed.
     Installed(Zxid),
-    /// Part of the local snapshot was written, so [`Disk::snapshot_backlog`] has shrunk.
+    /// Part of the local snapshot was written, so its backlog has shrunk.
     SnapshotProgress,
     /// The local snapshot is durable under its final name.
     SnapshotDone {

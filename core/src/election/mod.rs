@@ -9,7 +9,7 @@
 //! The election only picks a likely leader, and safety never depends on it: ZAB's discovery phase ([`crate::zab`])
 //! stops a wrong winner from becoming established.
 //!
-//! [`fle`] holds the voting logic, [`links`] manages the connections, and [`Election`] combines the two.
+//! `fle` holds the voting logic, [`links`] manages the connections, and [`Election`] combines the two.
 
 mod by_sid;
 mod candidates;

@@ -70,7 +70,7 @@ pub struct ClientActivity {
     pub remote: SocketAddr,
     /// The connection's session, once the handshake is complete.
     pub session: Option<SessionId>,
-    /// The traffic during [`Activity::window_ms`].
+    /// The traffic during the recent window.
     pub recent: Traffic,
     /// The traffic since the connection was opened.
     pub total: Traffic,

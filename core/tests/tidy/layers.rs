@@ -124,7 +124,8 @@ const MODULES: &[(&str, Layers)] = &[
         "server/config",
         &[
             "admin_address administrators args console fast_detection flags krb5 place problem system_properties",
-            "jaas members principals properties",
+            "properties",
+            "jaas members principals",
             "dynamic kerberos settings users",
             "gssapi inactive key",
             "build",

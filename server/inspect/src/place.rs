@@ -52,7 +52,7 @@ pub(crate) fn check_new(path: &Path) -> Result<(), String> {
     refuse(path, mistake(&path.to_string_lossy()))
 }
 
-/// Like [`check_new`], for the place of a command line that could also hold a subcommand.
+/// Like `check_new`, for the place of a command line that could also hold a subcommand.
 pub fn check_new_or_command(path: &Path) -> Result<(), String> {
     let is_command = COMMAND_WORDS.split(' ').any(|word| path.as_os_str().eq_ignore_ascii_case(word));
     refuse(path, is_command.then_some("is not a subcommand (see --help)")).and_then(|()| check_new(path))

@@ -35,7 +35,7 @@ impl<'a> Reader<'a> {
     pub fn byte(&mut self) -> Option<u8> {
         self.take(1).map(|b| b[0])
     }
-    /// Reads an unsigned integer that [`put_number`] wrote.
+    /// Reads an unsigned integer that `put_number` wrote.
     pub fn number(&mut self) -> Option<u64> {
         let mut n = 0;
         for shift in (0..64).step_by(7) {
@@ -47,12 +47,12 @@ impl<'a> Reader<'a> {
         }
         None
     }
-    /// Reads a signed integer that [`put_signed`] wrote.
+    /// Reads a signed integer that `put_signed` wrote.
     pub fn signed(&mut self) -> Option<i64> {
         let n = self.number()?;
         Some((n >> 1).cast_signed() ^ -((n & 1).cast_signed()))
     }
-    /// Reads a byte string that [`put_bytes`] wrote.
+    /// Reads a byte string that `put_bytes` wrote.
     pub fn bytes(&mut self) -> Option<&'a [u8]> {
         let n = usize::try_from(self.number()?).ok()?;
         self.take(n)

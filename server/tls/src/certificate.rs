@@ -16,7 +16,7 @@ pub struct Certificate {
     /// The subject, in the form that `x509` ACLs use.
     pub subject: String,
     /// The start of the validity period, in ms since the Unix epoch.
-    pub(crate) from: Millis,
+    pub from: Millis,
     /// The end of the validity period, in ms since the Unix epoch.
     pub until: Millis,
     /// The DNS names and IP addresses among the subject alternative names, or the common name if there are none.

@@ -195,7 +195,7 @@ pub enum Ended {
 pub struct Summary {
     /// Always `campaign`. The per-seed JSON lines have no `kind` key, so it identifies the summary.
     pub kind: String,
-    /// The schema version, [`SCHEMA`].
+    /// The schema version, `SCHEMA`.
     pub schema: u32,
     /// The options that the campaign ran with.
     pub settings: Settings,
