@@ -10,7 +10,7 @@ pub use crate::settings::http::{HttpSettings, PROMETHEUS};
 use crate::{ServerConfig, properties, table};
 
 /// The placeholder for a redacted value.
-pub const REDACTED: &str = "***";
+pub(crate) const REDACTED: &str = "***";
 /// Substrings that mark a key as secret, whether or not the key is known.
 const SECRET_MARKERS: [&str; 5] = ["passw", "secret", "superdigest", "credential", "token="];
 
@@ -124,7 +124,7 @@ fn mentions_secret(text: &str) -> bool {
 /// Only the values of known keys are shown, because a mistyped line may hold a password. An unknown key is shown only
 /// if it looks like a key name.
 #[must_use]
-pub fn without_secrets(text: &str) -> String {
+pub(crate) fn without_secrets(text: &str) -> String {
     let mut out = Vec::new();
     let mut lines = properties::natural_lines(text);
     while let Some(line) = lines.next() {

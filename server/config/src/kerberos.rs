@@ -15,7 +15,7 @@ pub struct Kerberos {
     /// The keytab that holds the principal's key.
     pub keytab: PathBuf,
     /// The file that records authenticators to detect replays; `None` leaves the choice to the Kerberos library.
-    pub replay_cache: Option<PathBuf>,
+    pub(crate) replay_cache: Option<PathBuf>,
 }
 
 /// The Kerberos identity with which this process authenticates to a server.

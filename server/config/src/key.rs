@@ -20,7 +20,7 @@ pub enum Property {
 }
 
 /// The description of the values that a boolean key accepts.
-pub const TRUE_OR_FALSE: &str = "true or false";
+pub(crate) const TRUE_OR_FALSE: &str = "true or false";
 
 /// How the value of a key is parsed and applied.
 #[derive(Clone, Copy)]

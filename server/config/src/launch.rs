@@ -60,7 +60,7 @@ impl Launch {
         Self::new(std::env::vars_os().map(|(name, value)| (text(name), text(value))), Path::new("/"))
     }
 
-    /// Like [`crate::load_with`], but fails if the server would lack a protection that ZooKeeper has here.
+    /// Like [`crate::load`], with keys that the command line sets. Fails if the server would lack a protection that ZooKeeper has here.
     pub fn load(&self, file: &Path, overrides: &[Override]) -> Result<ServerConfig, ConfigError> {
         crate::read_file(file, self, overrides)
     }

@@ -155,16 +155,11 @@ impl Environment {
 /// Loads a server's configuration from a file, the files that it refers to (such as the dynamic file and `myid`), and
 /// the environment.
 pub fn load(file: &Path, environment: &Environment) -> Result<ServerConfig, ConfigError> {
-    load_with(file, environment, &[])
+    read_file(file, &Launch::of_tool(environment), &[])
 }
 
 /// A key, the command-line option that overrides it, and that option's value.
 pub type Override = (&'static str, &'static str, String);
-
-/// Like [`load`], with keys that the command line sets.
-pub fn load_with(file: &Path, environment: &Environment, overrides: &[Override]) -> Result<ServerConfig, ConfigError> {
-    read_file(file, &Launch::of_tool(environment), overrides)
-}
 
 fn read_file(file: &Path, launch: &Launch, overrides: &[Override]) -> Result<ServerConfig, ConfigError> {
     let name = file.display().to_string();
@@ -211,16 +206,7 @@ pub fn krb5_conf(file: Option<&Path>) -> Option<String> {
 
 /// Builds a configuration from ZooKeeper's other form of arguments: `<clientPort> <dataDir> [tickTime] [maxClientCnxns]`.
 pub fn from_arguments(arguments: &[String], environment: &Environment) -> Result<ServerConfig, ConfigError> {
-    from_arguments_with(arguments, environment, &[])
-}
-
-/// Like [`from_arguments`], with keys that the command line sets.
-pub fn from_arguments_with(
-    arguments: &[String],
-    environment: &Environment,
-    overrides: &[Override],
-) -> Result<ServerConfig, ConfigError> {
-    read_arguments(arguments, &Launch::of_tool(environment), overrides)
+    read_arguments(arguments, &Launch::of_tool(environment), &[])
 }
 
 fn read_arguments(arguments: &[String], launch: &Launch, overrides: &[Override]) -> Result<ServerConfig, ConfigError> {

@@ -31,7 +31,7 @@ impl fmt::Display for Origin {
 /// Returns a hint to append to the error for `value` if it has a trailing comment or quotes, which `.properties` syntax
 /// does not support. Otherwise returns `""`.
 #[must_use]
-pub fn syntax_hint(value: &str) -> &'static str {
+pub(crate) fn syntax_hint(value: &str) -> &'static str {
     if value.contains(" #") {
         "; a trailing comment is read as part of the value, so move it to its own line"
     } else if value.starts_with(['"', '\'']) {

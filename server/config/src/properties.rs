@@ -19,7 +19,7 @@ pub struct Entry {
     /// The 1-based line on which the key appears.
     pub line: usize,
     /// The value as Java decodes it, if that differs. Java reads each UTF-8 byte as one character.
-    pub in_java: Option<String>,
+    pub(crate) in_java: Option<String>,
 }
 
 /// A parsed properties file.
@@ -28,7 +28,7 @@ pub struct Properties {
     /// The entries in file order, including duplicates.
     pub entries: Vec<Entry>,
     /// Whether the file began with a byte order mark.
-    pub byte_order_mark: bool,
+    pub(crate) byte_order_mark: bool,
     /// The detected encoding of the file.
     pub encoding: Encoding,
     /// Whether the file ends without a line break. Editors add one, so its absence suggests an interrupted copy.

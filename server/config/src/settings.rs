@@ -32,27 +32,27 @@ pub struct Settings {
     /// The value of `syncLimit`, in ticks.
     pub sync_limit: Option<i64>,
     /// The value of `minSessionTimeout`, in ms.
-    pub min_session: Option<i64>,
+    pub(crate) min_session: Option<i64>,
     /// The value of `maxSessionTimeout`, in ms.
-    pub max_session: Option<i64>,
+    pub(crate) max_session: Option<i64>,
     /// The value of `jute.maxbuffer.extrasize`, in bytes.
     pub frame_extra: Option<i64>,
     /// The value of `connection_throttle_weight_enabled`.
-    pub weigh_connects: bool,
+    pub(crate) weigh_connects: bool,
     /// The global, local and renew session weights of the connection throttler.
-    pub connect_weights: (u32, u32, u32),
+    pub(crate) connect_weights: (u32, u32, u32),
     /// The value of `autopurge.snapRetainCount`.
     pub retain_count: i64,
     /// The value of `standaloneEnabled`.
-    pub standalone_enabled: bool,
+    pub(crate) standalone_enabled: bool,
     /// The value of `peerType`.
-    pub peer_type: Option<MemberKind>,
+    pub(crate) peer_type: Option<MemberKind>,
     /// The value of `quorumListenOnAllIPs`.
-    pub listen_on_all_ips: bool,
+    pub(crate) listen_on_all_ips: bool,
     /// The value of `multiAddress.enabled`.
     pub multi_address: bool,
     /// The value of `electionPortBindRetry`. 0 means no limit.
-    pub election_bind_retries: u32,
+    pub(crate) election_bind_retries: u32,
     /// The value of `dynamicConfigFile`.
     pub dynamic_file: Option<String>,
     /// The value of `clientPortListenBacklog`.
@@ -60,37 +60,37 @@ pub struct Settings {
     /// The value of `datadir.autocreate`.
     pub datadir_autocreate: bool,
     /// The value of `enforce.auth.enabled`.
-    pub enforce_auth: bool,
+    pub(crate) enforce_auth: bool,
     /// The value of `enforce.auth.schemes`.
-    pub enforced_schemes: Vec<String>,
+    pub(crate) enforced_schemes: Vec<String>,
     /// The value of `ensembleAuthName`.
     pub ensemble_names: Vec<String>,
     /// Whether an `authProvider.*` key names the x509 provider.
-    pub x509_provider: bool,
+    pub(crate) x509_provider: bool,
     /// The value of `secureClientPort`, or 0 if it is unset.
-    pub secure_client_port: u16,
+    pub(crate) secure_client_port: u16,
     /// The value of `secureClientPortAddress`.
-    pub secure_client_address: Option<String>,
+    pub(crate) secure_client_address: Option<String>,
     /// The value of `client.portUnification`.
-    pub client_port_unification: bool,
+    pub(crate) client_port_unification: bool,
     /// The values of `ssl.*`.
     pub client_tls: TlsSettings,
     /// The value of `sslQuorum`.
-    pub ssl_quorum: bool,
+    pub(crate) ssl_quorum: bool,
     /// The value of `portUnification`.
-    pub port_unification: bool,
+    pub(crate) port_unification: bool,
     /// The values of `ssl.quorum.*`.
-    pub quorum_tls: TlsSettings,
+    pub(crate) quorum_tls: TlsSettings,
     /// The value of `sslQuorumReloadCertFiles`.
-    pub quorum_cert_reload: bool,
+    pub(crate) quorum_cert_reload: bool,
     /// The value of `ssl.quorum.handshakeDetectionTimeoutMillis`.
-    pub quorum_handshake_ms: i64,
+    pub(crate) quorum_handshake_ms: i64,
     /// The value of `fips-mode`.
-    pub fips_mode: bool,
+    pub(crate) fips_mode: bool,
     /// The value of `request_throttle_drop_stale`.
     pub drop_stale: bool,
     /// The value of `request_stale_latency_check`.
-    pub latency_check: bool,
+    pub(crate) latency_check: bool,
     /// The value of `tcpKeepAlive`.
     pub quorum_keep_alive: bool,
     /// The value of `clientTcpKeepAlive`.

@@ -27,23 +27,23 @@ pub struct HttpSettings {
     /// The value of `admin.idleTimeout`, in ms.
     pub idle_ms: u64,
     /// Whether the admin server accepts only HTTPS (`admin.forceHttps`).
-    pub only_tls: bool,
+    pub(crate) only_tls: bool,
     /// Whether the admin server accepts both HTTP and HTTPS (`admin.portUnification`).
     pub both: bool,
     /// Whether HTTPS callers must present a certificate (`admin.needClientAuth`).
     pub need_certificate: bool,
     /// Whether `metricsProvider.className` is the Prometheus provider, or `None` if it is unset.
-    pub exporter: Option<bool>,
+    pub(crate) exporter: Option<bool>,
     /// The value of `metricsProvider.httpPort`.
-    pub metrics_port: Option<u16>,
+    pub(crate) metrics_port: Option<u16>,
     /// The value of `metricsProvider.httpHost`.
-    pub metrics_host: Option<String>,
+    pub(crate) metrics_host: Option<String>,
     /// The value of `metricsProvider.httpsPort`.
-    pub secure_metrics_port: Option<u16>,
+    pub(crate) secure_metrics_port: Option<u16>,
     /// The values of `metricsProvider.ssl.*`.
-    pub metrics_tls: TlsSettings,
+    pub(crate) metrics_tls: TlsSettings,
     /// The values of `metricsProvider.ssl.need.client.auth` and `metricsProvider.ssl.want.client.auth`.
-    pub metrics_certificates: [bool; 2],
+    pub(crate) metrics_certificates: [bool; 2],
     /// The value of `metricsProvider.exportJvmInfo`.
     pub process: bool,
     /// The value of `admin.snapshot.enabled`.
@@ -51,7 +51,7 @@ pub struct HttpSettings {
     /// The value of `admin.restore.enabled`.
     pub restore: bool,
     /// The value of `admin.rateLimiterIntervalInMS`, which ZooKeeper 3.9.5 treats as microseconds for snapshots.
-    pub snapshot_interval_us: u64,
+    pub(crate) snapshot_interval_us: u64,
     /// The values of `quorate.console.*`.
     pub console: Console,
 }

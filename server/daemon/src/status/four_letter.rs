@@ -262,7 +262,7 @@ fn environment(config: &ServerConfig) -> String {
 
 /// Returns the details of the process and the machine that `envi` and the admin server report.
 #[must_use]
-pub fn environment_values(config: &ServerConfig) -> Vec<(&'static str, String)> {
+pub(crate) fn environment_values(config: &ServerConfig) -> Vec<(&'static str, String)> {
     let variable = |name: &str| std::env::var_os(name).map(|v| v.to_string_lossy().into_owned()).unwrap_or_default();
     let megabytes = |bytes: u64| format!("{}MB", bytes >> 20);
     let memory = process::memory();
@@ -351,7 +351,7 @@ fn monitor(out: &mut String, config: &ServerConfig, o: &Overview, source: &dyn S
 /// Returns ZooKeeper's name for the state of a server that is serving in this role, as used in `zk_peer_state` and the
 /// log line `Peer state changed`.
 #[must_use]
-pub fn peer_state(role: Role) -> Option<&'static str> {
+pub(crate) fn peer_state(role: Role) -> Option<&'static str> {
     match role {
         Role::Leading => Some("leading - broadcast"),
         Role::Following => Some("following - broadcast"),

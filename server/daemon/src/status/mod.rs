@@ -245,7 +245,7 @@ pub(crate) const TLS_HANDSHAKE_GAUGE: &str = "outstanding_tls_handshake";
 
 /// Returns the gauges that this server measures, under ZooKeeper's names without the prefix `zk_`.
 #[must_use]
-pub fn gauge_values(o: &Overview, g: &Gauges) -> Vec<(&'static str, MetricValue)> {
+pub(crate) fn gauge_values(o: &Overview, g: &Gauges) -> Vec<(&'static str, MetricValue)> {
     let int = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
     let mut all = vec![
         ("avg_latency", MetricValue::Fraction(o.latency.average())),

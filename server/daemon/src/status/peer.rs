@@ -55,7 +55,7 @@ pub struct PeerStatusProvider<'a> {
     /// The zxid of the newest snapshot that this server has taken.
     pub snapshot: Option<Zxid>,
     /// When each learner started to sync, in ms since the Unix epoch.
-    pub learners_since: &'a BTreeMap<Sid, Millis>,
+    pub(crate) learners_since: &'a BTreeMap<Sid, Millis>,
     /// The server's recent role changes and notable events.
     pub past: &'a History,
     /// The number of connections to other servers that were closed because their bytes had changed.
