@@ -68,10 +68,18 @@ impl Front {
         }
     }
 
+    /// Renews the session of a client that has sent bytes or closed its connection behind a request that waits.
+    pub(super) fn note_sign_of_life(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
+        let conn = &self.conns[slot];
+        if conn.stage == Stage::Live && conn.account.is_read_past() {
+            self.renew_waiting(slot, ctx);
+        }
+    }
+
     /// Renews the session of a connection whose requests are not being handled.
     ///
     /// A client that does not consume its output is excluded. It shows that it is alive by reading its replies.
-    pub(super) fn renew_waiting(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
+    fn renew_waiting(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
         let conn = &self.conns[slot];
         let is_excused = conn.unsent() <= ctx.cfg.limits.client_output_bytes && !conn.moved;
         self.touch_if(is_excused, self.session_info(slot), ctx);

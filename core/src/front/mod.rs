@@ -314,6 +314,8 @@ impl Front {
     pub(super) fn on_closed(&mut self, link: LinkId, ctx: &mut FrontCtx<'_>) {
         plant!(ctx.cfg.mutants, ResendForClosedConnection => if self.is_holding() { return });
         if let Some(slot) = self.slot(link) {
+            // A client that has given up a long wait needs its whole timeout to find another server.
+            self.note_sign_of_life(slot, ctx);
             self.remove_conn(slot, ctx);
         }
     }
@@ -478,9 +480,7 @@ impl Front {
             self.local.touch(conn.session, conn.timeout, ctx.now.mono_ms);
         }
         plant!(ctx.cfg.mutants, PingAnsweredDuringHold => conn.ping_if_held(ctx.out));
-        if conn.stage == Stage::Live && conn.account.is_read_past() {
-            self.renew_waiting(slot, ctx);
-        }
+        self.note_sign_of_life(slot, ctx);
         let conn = &mut self.conns[slot];
         if conn.inbox.is_empty() {
             // Parse directly from the input, so that complete frames are not copied.

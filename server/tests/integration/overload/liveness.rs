@@ -72,3 +72,18 @@ fn a_client_that_waits_and_takes_events_need_not_ping() {
     assert!(s.closed.is_empty(), "{:?}", s.closed);
     assert!(s.frames(waiting).iter().any(|frame| frame.xid == 1));
 }
+
+/// Without a frame, the C client disconnects after two thirds of its timeout. The next server that it tries may hang.
+#[test]
+fn a_client_that_gives_up_a_wait_has_its_whole_timeout_to_reconnect() {
+    let mut s = limited("1 writes/s per address");
+    let (link, timeout) = (s.connect(), Millis::from(TIMEOUT_MS));
+    let has_expired = |s: &Server| s.events.iter().any(|event| matches!(event, Event::SessionExpired { .. }));
+    s.send(link, &[Request::Multi(vec![set("/", b""); 30])]);
+    s.sleep(2 * timeout / 3);
+    s.disconnect(link);
+    s.sleep(timeout);
+    assert!(!has_expired(&s));
+    s.sleep(s.peer.config().timing.tick_ms);
+    assert!(has_expired(&s));
+}
