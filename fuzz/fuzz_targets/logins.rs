@@ -4,11 +4,11 @@
 
 use libfuzzer_sys::fuzz_target;
 use quorate_core::config::{PeerConfig, QuorumSaslConfig};
-use quorate_core::event::{Action, Event, LinkEvent, Outbox, Port};
+use quorate_core::event::{Action, LinkEvent, Outbox, Port};
 use quorate_core::ids::{LinkId, Now, Sid};
 use quorate_core::quorum_auth::{Ctx, QuorumAuth};
 use quorate_core::sasl::{Account, CredentialStore, Nonce, Realm, Service, Side, Step, Token};
-use quorate_core::wire::notification::Hello;
+use quorate_core::wire::notification::ElectionHandshake;
 
 const CHALLENGE: &str = "realm=\"zk-quorum-sasl-md5\",nonce=\"x\",charset=utf-8,algorithm=md5-sess";
 
@@ -36,7 +36,7 @@ fuzz_target!(|bytes: &[u8]| {
     ] {
         let mut auth = QuorumAuth::new(&cfg).expect("quorum authentication is configured");
         let (mut out, mut passed, now) = (Outbox::new(), Vec::new(), Now { mono_ms: 1, wall_ms: 1 });
-        let hello = Hello { sid: Sid(1), addresses: vec!["a:1".to_owned()] };
+        let hello = ElectionHandshake { sid: Sid(1), addresses: vec!["a:1".to_owned()] };
         auth.opened(
             link,
             port,

@@ -134,8 +134,8 @@ impl<'a> Source<'a> {
                 failure.hint("this says nothing about the files; try again once the backup can be read")
             }
             (Some(Cause::AfterEnd), Some(end)) => failure.hint(format!(
-                "if the servers still have the later transactions, name their admin ports with --admin; otherwise the \
-                 nearest point that can be restored is {}: pass {flag} {}",
+                "if the servers still have the later transactions, name their admin ports with --admin, as an \
+                 administrator; otherwise the nearest point that can be restored is {}: pass {flag} {}",
                 self.describe(end),
                 end.zxid
             )),

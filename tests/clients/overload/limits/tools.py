@@ -62,7 +62,7 @@ def shell_line(lab: Lab, size: int) -> bool:
 @case("a line of `quorate sim attach`", "64 MiB", ci=False)
 def attach_line(lab: Lab, size: int) -> bool:
     """A greeting, followed by blanks."""
-    hello = b'{"do":"hello","protocol":2}'
+    hello = b'{"do":"hello","protocol":3}'
     result = lab.run("sim", "attach", stdin=itertools.chain([hello], repeated(b" ", size - len(hello)), [b"\n"]))
     return result.accepted(2, "too large for a line: the limit is 64 MiB")
 
