@@ -37,7 +37,9 @@ pub use memory::{BudgetError, MemoryBudget};
 pub use throttle::RequestThrottle;
 
 /// Trims as Java does. A no-break space stays, so a line with one is refused as by ZooKeeper.
-fn java_trim(text: &str) -> &str {
+#[doc(hidden)]
+#[must_use]
+pub fn java_trim(text: &str) -> &str {
     text.trim_matches(|c| c <= ' ')
 }
 

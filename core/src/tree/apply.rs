@@ -89,7 +89,6 @@ impl DataTree {
 
     /// Applies only the first operation of a multi if the bug `MultiInTwoSteps` is planted. The rest follow when the
     /// transaction is applied. Returns whether the first operation was applied.
-    #[cfg_attr(not(feature = "mutants"), allow(unused_variables))]
     #[cfg(feature = "mutants")]
     pub(crate) fn begin_multi(&mut self, header: &TxnHeader, txn: &Txn<'_>) -> bool {
         plant!(self.mutants, MultiInTwoSteps => return self.apply_first_operation(header, txn));

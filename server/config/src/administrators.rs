@@ -22,8 +22,8 @@ impl fmt::Debug for Administrators {
     }
 }
 
-/// The rules by which identities are compared. They are not the server's: `skipACL` appoints nobody, and the admin port
-/// can verify certificates even if no client port does.
+/// The rules by which identities are compared. They are not the server's: `skipACL` makes no administrator, and the
+/// admin port can verify certificates even if no client port does.
 fn rules() -> Auth {
     Auth { x509: true, ..Auth::default() }
 }

@@ -3,6 +3,7 @@
 //! Unlike Java, the parser reads valid UTF-8 as UTF-8 (Java assumes Latin-1), accepts UTF-16, and skips and reports a
 //! byte order mark (Java makes it part of the first key).
 
+pub(crate) use quorate_core::config::java_trim as trim;
 use quorate_support::encoding::{self, Encoding};
 
 use crate::problem::Problem;
@@ -69,11 +70,6 @@ pub fn parse(file: &str, bytes: &[u8]) -> Result<Properties, Vec<Problem>> {
         }
     }
     if problems.is_empty() { Ok(out) } else { Err(problems) }
-}
-
-/// Removes white space as Java's `String.trim` does: only characters up to U+0020.
-pub(crate) fn trim(text: &str) -> &str {
-    text.trim_matches(|c| c <= ' ')
 }
 
 /// Describes the first character that looks like a space but is none to Java, such as a no-break space.

@@ -35,7 +35,7 @@ pub(super) fn canonical(name: &X509Name<'_>) -> Canonical {
     normalised(name, |attribute| {
         let text =
             str::from_utf8(attribute.as_slice()).ok().filter(|_| matches!(attribute.attr_value().tag().0, 12 | 19));
-        text.map(|text| text.trim_matches(|c| c <= ' ').to_owned())
+        text.map(|text| quorate_core::config::java_trim(text).to_owned())
     })
 }
 

@@ -149,10 +149,10 @@ impl Caller {
 
     /// Refuses a caller who is not an administrator.
     pub fn check_administrator(&self, config: &ServerConfig) -> Result<(), Denial> {
-        self.check_appointed(config).map_err(|denial| self.explain(denial))
+        self.require_administrator(config).map_err(|denial| self.explain(denial))
     }
 
-    fn check_appointed(&self, config: &ServerConfig) -> Result<(), Denial> {
+    fn require_administrator(&self, config: &ServerConfig) -> Result<(), Denial> {
         if self.is_administrator(config) {
             return Ok(());
         }
@@ -290,7 +290,7 @@ impl Access {
         }
         match need {
             Requirement::Super if !caller.is_super() => Err(caller.lacks("the super user")),
-            Requirement::Administrator => caller.check_appointed(config),
+            Requirement::Administrator => caller.require_administrator(config),
             _ => Ok(()),
         }
     }
