@@ -85,6 +85,8 @@ pub enum LinkEvent<'a> {
     /// The connection was closed or could not be established. This is the last event of any connection that the core
     /// did not close itself.
     Closed,
+    /// The other machine has refused this outgoing connection: it is up, and nothing listens. `Closed` follows.
+    Refused,
     /// This many queued bytes have been written to the network.
     Drained(usize),
 }

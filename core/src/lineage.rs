@@ -16,7 +16,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::{Epoch, Position, Zxid};
+use crate::ids::{Epoch, Millis, Position, Zxid};
 use crate::jute::{Put as _, Reader};
 use crate::mutant::{Mutants, plant};
 pub use identity::EnsembleId;
@@ -29,6 +29,15 @@ pub(crate) use relation::{Greeting, Relation, Sighting};
 /// this size in a history records that an operator accepted the loss of whatever other servers committed in those
 /// epochs.
 pub const FORCED_EPOCH_GAP: Epoch = 1 << 16;
+
+/// The number of epochs that `quorate members resolve` skips, because only lost disks may know the newest one. It is more
+/// than a voter misses in practice.
+pub const RESOLVED_EPOCH_GAP: Epoch = 256;
+
+/// The start of 2026 in seconds since 1970, from which the epoch after a restore counts.
+const CLOCK_START_S: i64 = 1_767_225_600;
+/// The highest such epoch. A clock that is far ahead must not use up the epochs.
+const CLOCK_EPOCH_MAX: Epoch = 1 << 30;
 
 /// The number of epochs that are remembered. The encoding must fit a small file and a quorum packet.
 const MAX_EPOCHS: usize = 256;
@@ -67,8 +76,8 @@ pub enum Verdict {
     Proved,
     /// The lineages are inconclusive. The learner follows and keeps a copy of its files.
     Unknown,
-    /// The leader lacks transactions, and an operator accepted that with `quorate members force`. The learner follows
-    /// and keeps a copy of its files.
+    /// The leader lacks transactions, and an operator accepted that with a command. The learner follows and
+    /// keeps a copy of its files.
     LossAccepted,
     /// The leader lacks transactions. The learner must not follow.
     Missing,
@@ -88,6 +97,19 @@ impl Lineage {
     pub fn restored(zxid: Zxid, digest: u64) -> Self {
         let origin = Some(crc32fast::hash(&digest.to_be_bytes()));
         Self { complete_from: 0, ends: alloc::vec![Position { zxid, origin }] }
+    }
+
+    /// Returns whether this is a restored backup without any transaction since, given the `digest` of the tree.
+    pub(crate) fn is_restored(&self, digest: u64) -> bool {
+        *self == Self::restored(self.last().zxid, digest)
+    }
+
+    /// Returns the lowest epoch in which a leader may continue this history at the time `wall_ms`.
+    ///
+    /// Nothing on the disks shows how often a backup has been restored, and zxids are fencing tokens. So the first epoch
+    /// after a restore is the time in seconds, which rises faster than the epochs of any earlier restore.
+    pub(crate) fn least_epoch(&self, digest: u64, wall_ms: Millis) -> Epoch {
+        if self.is_restored(digest) { (wall_ms / 1000 - CLOCK_START_S).clamp(0, CLOCK_EPOCH_MAX) } else { 0 }
     }
 
     /// Returns the position of the newest transaction.
@@ -197,12 +219,14 @@ impl Lineage {
         self.ends.iter().any(|end| other.rules_out(*end)) || other.ends.iter().any(|end| self.rules_out(*end))
     }
 
-    /// Returns whether `epoch` lies in a gap left by `quorate members force`. `leading` is the epoch that this server
-    /// leads, if any.
-    fn was_forced_past(&self, epoch: Epoch, leading: Option<Epoch>) -> bool {
-        let epochs = || self.ends.iter().map(|end| end.zxid.epoch()).chain(leading);
-        let (before, after) = (epochs().filter(|e| *e <= epoch).max(), epochs().find(|e| *e > epoch));
-        before.zip(after).is_some_and(|(before, after)| after - before >= FORCED_EPOCH_GAP)
+    /// Returns how many epochs a command has skipped around `epoch`. `leading` is the epoch that this server leads, if any.
+    fn gap_at(&self, epoch: Epoch, leading: Option<Epoch>) -> Epoch {
+        // Only a restore begins a history in a high epoch, and the gap after that is the clock's.
+        let is_restore =
+            self.complete_from == 0 && self.ends.first().is_some_and(|it| it.zxid.epoch() >= FORCED_EPOCH_GAP);
+        let before = self.ends.iter().skip(is_restore.into()).rfind(|end| end.zxid.epoch() <= epoch);
+        let after = self.ends.iter().map(|end| end.zxid.epoch()).chain(leading).find(|after| *after > epoch);
+        before.zip(after).map_or(0, |(before, after)| after - before.zxid.epoch())
     }
 
     /// Checks a learner's claim against this history. `leading` is the epoch of this server if it is an established
@@ -220,7 +244,11 @@ impl Lineage {
         if self.contradicts(committed) || self.contradicts(logged) || has_rival {
             Verdict::Missing
         } else if self.lacks(committed) {
-            if self.was_forced_past(committed.zxid.epoch(), leading) { Verdict::LossAccepted } else { Verdict::Missing }
+            let was_forced = self.gap_at(committed.zxid.epoch(), leading) >= FORCED_EPOCH_GAP;
+            if was_forced { Verdict::LossAccepted } else { Verdict::Missing }
+        } else if self.lacks(logged) && self.gap_at(logged.zxid.epoch(), leading) >= RESOLVED_EPOCH_GAP {
+            // The learner cannot know whether a client saw these transactions, and the voters that could are lost.
+            Verdict::LossAccepted
         } else if logged.zxid == Zxid::ZERO || self.shares_epoch(committed) || self.shares_epoch(logged) {
             Verdict::Proved
         } else {
@@ -339,6 +367,23 @@ mod tests {
         assert_eq!(check(&returning, 3, &restored, at), Missing);
         assert_eq!(check(&restored, after_force + 1, &restored, at), Proved);
         assert_eq!(check(&restored, after_force + 1, &Lineage::restored(at, 8), at), Missing);
+    }
+
+    #[test]
+    fn an_uncommitted_tail_is_kept_after_an_accepted_loss() {
+        let (leader, returning) = (history("a", &[(1, 5)]), history("a", &[(1, 9)]));
+        assert_eq!(check(&leader, 2, &returning, Zxid::new(1, 5)), Proved);
+        assert_eq!(check(&leader, 2 + RESOLVED_EPOCH_GAP, &returning, Zxid::new(1, 5)), LossAccepted);
+        assert_eq!(check(&leader, 2 + RESOLVED_EPOCH_GAP, &returning, Zxid::new(1, 6)), Missing);
+    }
+
+    #[test]
+    fn two_restores_of_one_backup_get_rising_epochs_and_conflict() {
+        let (restored, now) = (Lineage::restored(Zxid::new(FORCED_EPOCH_GAP, 5), 7), 1_800_000_000_000);
+        let [first, second] = [now, now + 1000].map(|at| restored.least_epoch(7, at));
+        let earlier = extend(restored.clone(), "a", &[(first, 3)]);
+        assert!(first < second && earlier.least_epoch(7, now) == 0);
+        assert_eq!(check(&restored, second, &earlier, Zxid::new(first, 3)), Missing);
     }
 
     #[test]

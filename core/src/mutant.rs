@@ -492,6 +492,20 @@ planted! {
     Q138 WrongAddressIsKept,
     /// A conflict with the leader of another ensemble costs a server its vote.
     Q139 ForeignLeaderCostsTheVote,
+    /// A standalone server takes files that hold less than its record for a restore.
+    Q140 PartialCopyPassesAsRestore,
+    /// A server whose tree fails its digests leads if no other does.
+    Q141 WrongTreeLeads,
+    /// An ensemble goes on once all voters answer, although most are empty.
+    Q142 EmptyMajorityGoesOn,
+    /// Servers elect a leader although one of their members leads another ensemble.
+    Q143 OldVolumesVoteBesideALeader,
+    /// A server takes the silence of its list for consent.
+    Q144 SilenceIsConsent,
+    /// Server lines that name none of the stored members always count.
+    Q145 OutdatedLinesElect,
+    /// An ensemble grows to almost twice its founder's list.
+    Q146 EnsembleOutgrowsFounder,
 }
 
 /// The former name of [`Planted`].

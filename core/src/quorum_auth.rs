@@ -213,7 +213,7 @@ impl QuorumAuth {
                     ctx.passed.push(AuthenticatedEvent::Closed(id));
                 }
             }
-            LinkEvent::Opened { .. } | LinkEvent::Proved { .. } | LinkEvent::Drained(_) => {}
+            LinkEvent::Opened { .. } | LinkEvent::Proved { .. } | LinkEvent::Drained(_) | LinkEvent::Refused => {}
         }
     }
 

@@ -481,7 +481,9 @@ impl Io {
         }
         let Some(slot) = self.links.slot(id) else {
             // The link has already failed, and the core no longer needs to be notified.
-            self.deferred.retain(|late| !matches!(late, DeferredInput::Closed(failed) if *failed == id));
+            self.deferred.retain(
+                |late| !matches!(late, DeferredInput::Closed(failed) | DeferredInput::Refused(failed) if *failed == id),
+            );
             return;
         };
         let Some(link) = self.links.at(slot) else { return };
@@ -622,7 +624,10 @@ impl Io {
             AfterFailure::Wait => {}
             AfterFailure::WaitUntil(link, deadline) => self.timers.set(deadline, Timer::Link(link)),
             AfterFailure::Redial(link, port, addresses) => self.race(link, port, addresses),
-            AfterFailure::Report(link) => self.deferred.push_back(DeferredInput::Closed(link)),
+            AfterFailure::Report(link) => {
+                self.deferred.extend(refused.then_some(DeferredInput::Refused(link)));
+                self.deferred.push_back(DeferredInput::Closed(link));
+            }
         }
     }
 

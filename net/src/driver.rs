@@ -63,6 +63,8 @@ const LANES_STOP_TIMEOUT: Duration = Duration::from_millis(500);
 pub(crate) enum DeferredInput {
     /// An outgoing connection failed.
     Closed(LinkId),
+    /// The other machine has refused one, which fails next.
+    Refused(LinkId),
     /// A four-letter word triggered this admin command.
     Admin(AdminCommand),
     /// The host has answered an authentication step.
@@ -506,6 +508,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
         while let Some(deferred) = self.io.deferred.pop_front() {
             match deferred {
                 DeferredInput::Closed(link) => self.link_event(link, LinkEvent::Closed),
+                DeferredInput::Refused(link) => self.link_event(link, LinkEvent::Refused),
                 DeferredInput::Admin(command) => self.step(Input::Admin(command)),
                 DeferredInput::Login(link, answer) => self.step(Input::Login { link, answer }),
             }

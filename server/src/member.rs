@@ -103,7 +103,9 @@ pub(crate) fn build_supervised(
     readiness: Readiness,
 ) -> io::Result<Member> {
     let settings = settings(&config, 1);
-    assemble(config, settings, listener, Arc::default(), Some(readiness), identity, identity).map(Member)
+    let member = assemble(config.clone(), settings, listener, Arc::default(), Some(readiness), identity, identity)?;
+    quorate_daemon::resolution::await_requests(&config, member.query_client.fork())?;
+    Ok(Member(member))
 }
 
 pub(crate) fn assemble<M: Machine, H: Host<M>>(

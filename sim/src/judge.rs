@@ -16,7 +16,7 @@
 //! | `integrity` | Z22 U10 U11, U3 for repairs | changed bytes, a completed pass or repair, recovery |
 //! | `mixed` | Z21 | each packet for a ZooKeeper learner |
 //! | `procedures` | J5 J6 J7, L12 for `members resolve` | each write of an operator, the state after healing |
-//! | `mishaps` | J7 to J11 | each look of an operator at two sites, a changed role |
+//! | `mishaps` | J7 to J14 | each look of an operator at two sites, a changed role |
 //! | `protocol` | P1 to P7 | each step of a server |
 //! | `twins` | T1 to T5, in production runs | the end of the run |
 //! | `liveness` | the deadlines of L1 to L7, J4 | once per tick after healing |

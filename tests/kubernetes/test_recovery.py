@@ -58,7 +58,6 @@ def test_one_surviving_volume(site):
 
 
 def test_resolve_without_an_absent_voter(site):
-    site.run(LOGIN)
     site.install()
     site.settle(3)
     site.stop_writer()
@@ -89,7 +88,7 @@ def test_resolve_keeps_a_former_member(site):
     site.until("the advice", lambda: sum("members resolve" in str(admin(p, "ready")) for p in site.pods.values()) == 2)
     compare, resolve = blocks(PAGE, "Resolve")[0].splitlines()
     assert "conflicting histories" in site.follow(f"! {compare} 2>&1")
-    site.follow(resolve)
+    site.follow(resolve.replace(" /conf/zoo.cfg", ""))
     site.settle(3)
 
 

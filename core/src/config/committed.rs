@@ -64,6 +64,15 @@ impl Ensemble {
         self.voters().map(votes).eq(other.voters().map(votes))
     }
 
+    /// Returns whether the voter `me` can have a quorum of these members without a majority of the `listed` servers.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn bypasses<'a>(&self, me: Sid, listed: impl Iterator<Item = &'a Member>) -> bool {
+        let (all, voters) =
+            listed.fold((0, 0), |(all, voters), it| (all + 1, voters + usize::from(self.is_voter(it.sid))));
+        self.is_voter(me) && all - voters.min(self.voters().count() / 2 + 1) > all / 2
+    }
+
     /// Returns whether some member has the same id and a common quorum address in both ensembles. This is false for a
     /// data directory that was copied from another ensemble. A wildcard counts only if this one has no other address.
     #[must_use]
@@ -107,6 +116,18 @@ impl Configuration {
     pub(crate) fn with_committed(&self, newer: &Ensemble, text: Bytes) -> Arc<Self> {
         let ensemble = Ensemble { members: self.members.clone(), version: newer.version };
         Arc::new(Self { ensemble, text, superseded: !self.has_quorums_of(newer) })
+    }
+
+    /// Returns this configuration with the addresses that `known` has for other servers than `me` whose line is a
+    /// wildcard. A leader that calls itself 0.0.0.0 publishes that, and nobody could reach it there.
+    pub(crate) fn without_wildcards(self: Arc<Self>, me: Sid, known: &Ensemble) -> Arc<Self> {
+        let mut next = self.ensemble.clone();
+        for member in next.members.iter_mut().filter(|member| member.sid != me && member.is_wildcard()) {
+            let Some(known) = known.member(member.sid) else { continue };
+            let Member { quorum, election, alternates, .. } = known.clone();
+            (member.quorum, member.election, member.alternates) = (quorum, election, alternates);
+        }
+        if next == self.ensemble { self } else { Self::new(next) }
     }
 
     /// Returns whether the ensemble has since committed a configuration with different quorums.

@@ -1,25 +1,23 @@
-//! The last step of recovery: passes the evidence to the table in `health`, and plans what must be durable before the
-//! server continues.
+//! The last step of recovery: has `decide` judge what was read, and makes its plan durable before the server continues.
 
 use alloc::format;
 use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 
+use crate::disk::decide::{Findings, Plan, decide};
 use crate::disk::epochs::{write_epoch, write_state};
 use crate::disk::files::{LogFile, LogPosition, incoming_log_name, name};
-use crate::disk::health::{Evidence, Holds, Loss, Row};
 use crate::disk::io::{Io, Task, TaskOutcome};
 use crate::disk::origin::Origin;
 use crate::disk::preserve::keep_unreadable;
 use crate::disk::reconcile::{EpochFiles, EpochValue};
-use crate::disk::recover::{BASE, Recovery};
+use crate::disk::recover::{Recovery, Step};
 use crate::disk::scan::Verdict;
-use crate::disk::state::Trust;
 use crate::disk::watermark::Mark;
-use crate::disk::{Disk, DiskEvent, KEPT_DIR, KeptBecause, RESTORE_ADVICE, Recovered, SESSION_ID_RESERVATION_MS};
+use crate::disk::{Disk, DiskEvent, KEPT_DIR, KeptBecause, Recovered, SESSION_ID_RESERVATION_MS};
 use crate::event::{Dir, DiskOp, Health};
-use crate::ids::{Millis, Zxid};
+use crate::ids::Zxid;
 use crate::mutant::plant;
 
 /// The result of reading the log.
@@ -66,87 +64,54 @@ impl Disk {
             return;
         }
         let LogRead { last, verdict, ends } = self.finish_log_scan(r, problem);
-        let is_unexpected = matches!(verdict, Verdict::Damaged(..)) || self.is_beyond_current_epoch(r, last);
-        if is_unexpected && r.has(2, name::REPLACED) && !r.origin.is_reset() {
-            // `version-2` was replaced, so it may hold an intact history that merely differs from the recorded one.
-            // Recover again without the recorded state.
-            self.late.clear();
-            *r = Self::list_directories(Origin::Replaced, io);
-            return;
-        }
+        r.step = Step::Writing;
+        plant!(self.cfg.mutants, PartialCopyPassesAsRestore =>
+        if self.is_standalone() && matches!(verdict, Verdict::Damaged(..)) {
+            return self.accept_history(r, &verdict, last, io);
+        });
         if self.accepts_loss() {
-            self.accept_history(r, &verdict, last, io);
-            Self::enter_writing_step(r);
-            return;
+            return self.accept_history(r, &verdict, last, io);
         }
         if !core::mem::replace(&mut r.reported, true) {
             self.late.push(DiskEvent::TreeLoaded { exact: r.exact });
         }
-        let untrusted = r.untrusted.take();
-        let doubt = self.recover_epochs(r, last).or(untrusted);
-        // After `version-2` was replaced, the watermark may describe another history.
-        self.log_end = r.log_end.filter(|_| doubt.is_none() && !r.has(2, name::REPLACED));
-        if r.base.is_some() && r.origin != Origin::Own {
-            // ZooKeeper also purges logs, so assume that the log before the oldest snapshot is gone.
-            self.state.behind = self.files.snaps.first().map_or(Zxid::ZERO, |s| s.zxid);
+        let findings = Findings { read: r, files: &self.files, state: self.state, last, verdict: verdict.clone() };
+        let Plan { health, state, truncate_at, damage, log_end, refusal, warnings } =
+            decide(findings, &self.cfg, self.wall);
+        self.late.extend(warnings.into_iter().map(DiskEvent::Warning));
+        r.refusal = r.refusal.take().or(refusal);
+        if r.refusal.is_none() {
+            self.damage = damage;
         }
-        if r.scan.as_ref().is_some_and(|scan| !scan.has_seen(last)) {
-            // The log does not reach this snapshot, as on an observer that keeps no log. Record that older snapshots
-            // are unusable, because the zxids would not reveal the gap if a new epoch starts after it.
-            self.state.behind = self.state.behind.max(last);
-        }
-        let evidence = self.evidence(r, &verdict, doubt.is_some(), last);
-        let verdict = match (verdict, doubt) {
-            (Verdict::Whole | Verdict::Torn(_), Some(what)) => Verdict::Damaged(what, None),
-            (verdict, _) => verdict,
-        };
-        let (health, truncate_at) = (evidence.row().health(), verdict.valid_end());
-        self.explain(r, evidence.row(), &verdict);
-        if self.log_end.is_none() {
-            self.state.trust = evidence.trust();
-        }
-        // A history written to an empty directory starts at zxid 0, so its log is valid before the first snapshot
-        // exists.
-        let starts_empty = self.has_no_files() || self.state.fresh;
-        self.state.fresh = r.base.is_none() && evidence.trust() != Trust::Damaged && starts_empty;
-        // Session ids must never be reused, even if the wall clock has gone backwards.
-        let ids_from = self.wall.max(self.state.ids + 1);
-        self.state.ids = ids_from + SESSION_ID_RESERVATION_MS;
+        (self.health, self.state, self.log_end) = (health, state, log_end);
         self.renew_provenance(io);
-        let mut steps = vec![self.keep_unreadable_logs(r, &verdict, health, last)];
+        let mut steps = vec![self.keep_unreadable_logs(r, &verdict, last)];
         let is_first_mark = r.mark.is_none() && !r.has_lost_watermark() && self.state.shows_history();
         // A process that was killed may have created the file, and not synced its name.
-        self.mark.reset(r.mark, r.has(2, name::WATERMARK) && !is_first_mark);
-        if is_first_mark && health != Health::Damaged && r.fatal.is_none() {
+        self.mark.reset(r.mark, r.has(Dir::Side, name::WATERMARK) && !is_first_mark);
+        if is_first_mark && health != Health::Damaged && r.refusal.is_none() {
             // Otherwise a crash would leave a state record beside a watermark that seems lost.
             steps.push(self.mark.lower(Mark::default()));
         }
-        steps.extend(self.recovery_steps(r, truncate_at, health, &ends));
-        if let Some(step) = self.recover_watermark(r, health, last) {
-            // With epoch files, a directory no longer looks emptied, and its old watermark would indicate damage.
-            let is_urgent = r.origin.is_reset() && r.is_emptied();
-            steps.insert(if is_urgent { 0 } else { steps.len() }, step);
-        }
-        r.outcome = Some(self.outcome(r, health, last, ids_from));
+        steps.extend(self.recovery_steps(r, truncate_at, &ends));
+        steps.extend(self.recover_watermark(r, last));
+        r.outcome = Some(self.outcome(r, last));
         self.files.chain = r.base.map_or(Zxid::ZERO, |i| self.files.snaps[i].zxid);
         self.files.holed = Zxid::ZERO;
-        self.apply_log_damage(truncate_at, health, last);
+        self.apply_log_damage(truncate_at, last);
         self.log.ends = r.scan.as_ref().map(|scan| scan.epoch_ends).unwrap_or_default();
         self.log.reset(last);
-        self.health = health;
-        self.first_start = health != Health::Damaged && self.has_no_files();
-        Self::enter_writing_step(r);
-        let task = steps.into_iter().fold(Task::new(TaskOutcome::Recovered), Task::step);
-        self.tasks.push(task, io);
+        self.first_start = health != Health::Damaged && self.files.is_empty();
+        self.tasks.push(Task::new(TaskOutcome::Recovered).steps(steps), io);
     }
 
     /// Returns the operations that keep the logs which could not be read, before anything removes or truncates them.
-    fn keep_unreadable_logs(&mut self, r: &Recovery, verdict: &Verdict, health: Health, last: Zxid) -> Vec<DiskOp> {
-        let Some(scan) = r.scan.as_ref().filter(|_| r.fatal.is_none()) else { return Vec::new() };
+    fn keep_unreadable_logs(&mut self, r: &Recovery, verdict: &Verdict, last: Zxid) -> Vec<DiskOp> {
+        let Some(scan) = r.scan.as_ref().filter(|_| r.refusal.is_none()) else { return Vec::new() };
         let mut ops: Vec<DiskOp> = scan.foreign.iter().map(|i| keep_unreadable(&self.files.logs[*i].name)).collect();
         if let Verdict::Torn(tear) = verdict
             && !tear.interrupted
-            && health != Health::Damaged
+            && self.health != Health::Damaged
         {
             let set = KeptBecause::Torn.set_name(self.wall, last);
             self.late.push(DiskEvent::Warning(format!("the log is kept as it was in {KEPT_DIR}/{set}")));
@@ -159,7 +124,7 @@ impl Disk {
     }
 
     /// Builds the result to report in [`DiskEvent::Recovered`].
-    fn outcome(&self, r: &Recovery, health: Health, last: Zxid, ids_from: Millis) -> Recovered {
+    fn outcome(&self, r: &Recovery, last: Zxid) -> Recovered {
         let base = r.base.map(|i| &self.files.snaps[i]);
         let known = r.mark.map_or(Zxid::ZERO, |slot| slot.mark.committed).min(last);
         Recovered {
@@ -168,129 +133,28 @@ impl Disk {
             has_snapshot: base.is_some(),
             accepted: self.state.accepted,
             current: self.state.current,
-            health,
+            health: self.health,
             committed_hint: known.max(base.map_or(Zxid::ZERO, |s| s.end.min(last))),
             exact: r.exact,
-            ids_from,
+            ids_from: self.state.ids - SESSION_ID_RESERVATION_MS,
         }
     }
 
     /// Returns a step that sets the watermark to the end of the recovered log, if it differs.
-    fn recover_watermark(&mut self, r: &Recovery, health: Health, last: Zxid) -> Option<Vec<DiskOp>> {
-        if health == Health::Damaged || r.fatal.is_some() {
+    fn recover_watermark(&mut self, r: &Recovery, last: Zxid) -> Option<Vec<DiskOp>> {
+        if self.health == Health::Damaged || r.refusal.is_some() {
             return None;
         }
         // The log is intact up to this position, and will be durable once the preceding recovery steps are done.
         let (file, offset, sum) = r.scan.as_ref().map_or((Zxid::ZERO, 0, 0), |scan| scan.end);
         let known = r.mark.map(|slot| slot.mark);
         let mark = Mark { file, zxid: last, offset, sum, committed: known.unwrap_or_default().committed };
-        (known != Some(mark) || r.origin.is_reset()).then(|| self.mark.lower(mark))
-    }
-
-    /// Takes missing epochs from the log, and raises `currentEpoch` if an intent file allows it. Returns a problem
-    /// description if the log contains an epoch that `currentEpoch` does not account for.
-    fn recover_epochs(&mut self, r: &Recovery, last: Zxid) -> Option<String> {
-        let epoch = last.epoch().max(0);
-        let is_beyond = self.is_beyond_current_epoch(r, last);
-        let state = &mut self.state;
-        state.current = r.current.filter(|current| is_beyond || *current > epoch).unwrap_or(epoch);
-        state.accepted = state.accepted.max(state.current).max(epoch);
-        is_beyond.then(|| format!("the log reaches {last}, but currentEpoch is {}", state.current))
-    }
-
-    /// Returns whether a member's history reaches an epoch that neither `currentEpoch` nor an intent file accounts for.
-    fn is_beyond_current_epoch(&self, r: &Recovery, last: Zxid) -> bool {
-        let known = r.current.map(|current| EpochFiles::of(&r.small).intent.at_least(current));
-        !self.is_standalone() && !r.origin.is_reset() && known.is_some_and(|known| last.epoch() > known)
-    }
-
-    fn has_no_files(&self) -> bool {
-        self.files.snaps.is_empty() && self.files.logs.is_empty()
-    }
-
-    fn evidence(&self, r: &Recovery, verdict: &Verdict, has_contradiction: bool, last: Zxid) -> Evidence {
-        let loss = match verdict {
-            Verdict::Whole => Loss::None,
-            Verdict::Torn(tear) if tear.interrupted => {
-                plant!(self.cfg.mutants, InterruptedWriteIsDoubtful => return Evidence {
-                    loss: Loss::Possible,
-                    ..self.evidence(r, &Verdict::Whole, has_contradiction, last)
-                });
-                Loss::None
-            }
-            Verdict::Torn(_) => Loss::Possible,
-            Verdict::Damaged(..) => Loss::Certain,
-        };
-        let holds = match last > Zxid::ZERO || self.state.current > 0 {
-            true => Holds::History,
-            false if self.has_no_files() => Holds::NoFiles,
-            false => Holds::NoHistory,
-        };
-        Evidence {
-            recorded: self.state.trust,
-            has_contradiction,
-            loss,
-            has_lost_watermark: r.has_lost_watermark() && !self.is_standalone(),
-            holds,
-            is_initialised: r.has(BASE, name::INITIALIZE),
-            may_create: self.cfg.storage.autocreate,
-        }
-    }
-
-    /// Tells the operator what was found. A standalone server cannot start with damage.
-    fn explain(&mut self, r: &mut Recovery, row: Row, verdict: &Verdict) {
-        if r.has_lost_watermark() && row != Row::RecordedDamage {
-            let text = "quorate/watermark is missing or corrupt, so this server cannot prove that its log is complete";
-            self.late.push(DiskEvent::Warning(text.into()));
-        }
-        self.late.extend(
-            match verdict {
-                Verdict::Whole => None,
-                Verdict::Torn(tear) if tear.interrupted => Some(format!(
-                    "{}: the write was interrupted and never acknowledged; truncating the incomplete record",
-                    tear.what
-                )),
-                Verdict::Torn(tear) => Some(format!(
-                    "{}: truncating the end of the log; any acknowledged transactions in it are from the last second \
-                 before the server stopped",
-                    tear.what
-                )),
-                Verdict::Damaged(what, _) => {
-                    let counts = match self.log_end {
-                        Some(end) => format!("counts only for a leader that has everything up to {end}"),
-                        None => "does not count towards a quorum".into(),
-                    };
-                    Some(format!(
-                        "this server's data is damaged, and it {counts} until it has synced with a leader: {what}"
-                    ))
-                }
-            }
-            .map(DiskEvent::Warning),
-        );
-        r.fatal = match verdict {
-            _ if !self.is_standalone() => return,
-            Verdict::Damaged(what, _) => Some(format!(
-                "the data directory is damaged: {what}. A standalone server has no peer to repair it from: restore a \
-                 backup of version-2, or accept the loss with `quorate members resolve ZOO.CFG`. {RESTORE_ADVICE}"
-            )),
-            _ if row == Row::NotCreated => Some(
-                "the data directory is empty: if that is intended, create the file initialize in dataDir or enable \
-                 db.autocreate"
-                    .into(),
-            ),
-            _ => return,
-        };
+        (known != Some(mark) || r.origin == Origin::Reset).then(|| self.mark.lower(mark))
     }
 
     /// Returns the steps that must be durable before the result of recovery is reported.
-    fn recovery_steps(
-        &self,
-        r: &Recovery,
-        truncate_at: Option<LogPosition>,
-        health: Health,
-        ends: &[LogPosition],
-    ) -> Vec<Vec<DiskOp>> {
-        if r.fatal.is_some() {
+    fn recovery_steps(&self, r: &Recovery, truncate_at: Option<LogPosition>, ends: &[LogPosition]) -> Vec<Vec<DiskOp>> {
+        if r.refusal.is_some() {
             return vec![vec![DiskOp::FsyncDir(Dir::Log)]];
         }
         // The directories themselves may have just been created.
@@ -324,7 +188,7 @@ impl Disk {
                 steps.extend(write_epoch(name::CURRENT_NEW, name::CURRENT, self.state.current));
             }
         }
-        if health != Health::Damaged {
+        if self.health != Health::Damaged {
             if let Some(place) = truncate_at {
                 steps.extend(truncation_steps(&self.files.logs, place));
             }
@@ -347,9 +211,9 @@ impl Disk {
 
     /// Updates the file inventory after a truncation. A damaged log is left untouched while it might still be useful,
     /// and is removed only just before the next write to the log.
-    fn apply_log_damage(&mut self, truncate_at: Option<LogPosition>, health: Health, last: Zxid) {
+    fn apply_log_damage(&mut self, truncate_at: Option<LogPosition>, last: Zxid) {
         self.stale = None;
-        if health == Health::Damaged {
+        if self.health == Health::Damaged {
             let truncate_at = truncate_at.or((last <= Zxid::ZERO).then_some(LogPosition::START));
             let keep = self.preserve_ops(&KeptBecause::Unverified.set_name(self.wall, last), truncate_at);
             self.stale = Some([keep].into_iter().chain(self.clear_damage(truncate_at, last)).collect());

@@ -15,8 +15,8 @@ use crate::disk::Disk;
 use crate::disk::files::{data, name, side};
 use crate::disk::io::{Io, Task, TaskOutcome};
 use crate::disk::resolution;
-use crate::disk::state::{StateRecord, Trust};
-use crate::event::{Dir, DiskOp, FileName, Health, Outbox};
+use crate::disk::state::StateRecord;
+use crate::event::{Dir, DiskOp, FileName, Outbox};
 use crate::ids::Epoch;
 use crate::mutant::plant;
 
@@ -93,10 +93,9 @@ impl Disk {
         self.state.accepted = self.state.accepted.max(epoch);
         let (file, accepted) = (name::ACCEPTED, self.state.accepted);
         plant!(self.cfg.mutants, PromiseInCurrentEpochFile => let file = name::CURRENT);
-        let mut jobs = core::mem::take(&mut self.jobs);
-        let mut io = Io { out, jobs: &mut jobs };
-        self.epoch_task(name::ACCEPTED_TMP, file, accepted, TaskOutcome::Accepted(accepted), &mut io);
-        self.jobs = jobs;
+        self.with_io(out, |disk, io| {
+            disk.epoch_task(name::ACCEPTED_TMP, file, accepted, TaskOutcome::Accepted(accepted), io)
+        });
     }
 
     /// Durably records that the log is about to receive transactions of `epoch`, which allows recovery to raise
@@ -108,18 +107,10 @@ impl Disk {
         if self.dead {
             return;
         }
-        let mut task = Task::new(TaskOutcome::Intent(epoch));
-        let is_unrecorded = self.health != Health::Intact && self.state.trust == Trust::Unknown;
-        plant!(self.cfg.mutants, HalfHistoryAfterWipeCountsAsWhole => let is_unrecorded = false);
-        if is_unrecorded {
-            // The incoming history may include transactions that this server acknowledged before it was wiped. If a
-            // crash interrupts the sync, the partial history must not count as complete.
-            self.state.trust = if self.health == Health::Damaged { Trust::Damaged } else { Trust::Doubtful };
-            task = write_state(&self.state).into_iter().fold(task, Task::step);
-        }
+        let task = Task::new(TaskOutcome::Intent(epoch)).steps(self.begin_refill());
         self.intent = epoch.max(self.log.last.epoch());
-        let [write, rename] = write_epoch(name::INTENT_NEW, name::CURRENT_TMP, self.intent);
-        self.tasks.push(task.step(write).step(rename), &mut Io { out, jobs: &mut self.jobs });
+        let task = task.steps(write_epoch(name::INTENT_NEW, name::CURRENT_TMP, self.intent));
+        self.tasks.push(task, &mut Io { out, jobs: &mut self.jobs });
     }
 
     /// Returns the intent, if an unfinished sync has left a log that recovery accepts only with it.
@@ -133,16 +124,13 @@ impl Disk {
         if self.dead {
             return;
         }
-        self.with_io(out, Self::forget_log_end);
+        self.with_io(out, Self::record_damage);
         self.state.current = self.state.current.max(epoch);
         // The accepted epoch must never be lower than the current epoch.
         self.state.accepted = self.state.accepted.max(epoch);
         self.state.ends = self.log.durable_ends();
-        let current = self.state.current;
-        let mut jobs = core::mem::take(&mut self.jobs);
-        let mut io = Io { out, jobs: &mut jobs };
-        self.epoch_task(name::CURRENT_NEW, name::CURRENT, current, TaskOutcome::Current(current), &mut io);
-        self.jobs = jobs;
+        let (current, done) = (self.state.current, TaskOutcome::Current(self.state.current));
+        self.with_io(out, |disk, io| disk.epoch_task(name::CURRENT_NEW, name::CURRENT, current, done, io));
     }
 }
 

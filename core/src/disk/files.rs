@@ -34,9 +34,6 @@ pub(super) mod name {
     pub(in crate::disk) const MEMBERS_TMP: &str = "members.tmp";
     pub(in crate::disk) const RESOLUTION: &str = "resolution";
     pub(in crate::disk) const RESOLUTION_TMP: &str = "resolution.tmp";
-    /// A marker that the files in `version-2` were replaced since this server last wrote them. The driver compares
-    /// its stamps, and writes this before the server starts.
-    pub(in crate::disk) const REPLACED: &str = "replaced";
     /// A marker that the operator creates to confirm that an empty data directory is intentional.
     pub(in crate::disk) const INITIALIZE: &str = "initialize";
     /// The temporary file for a local snapshot. Temporary names must not start with `snapshot.`, because ZooKeeper
@@ -223,6 +220,10 @@ pub(super) struct Files {
 }
 
 impl Files {
+    pub(super) const fn is_empty(&self) -> bool {
+        self.snaps.is_empty() && self.logs.is_empty()
+    }
+
     /// Sets the logs. A renamed log stands in for its missing original, so that recovery does not skip over it.
     pub(super) fn set_logs(&mut self, list: &[(String, u64)]) {
         self.logs = list.iter().filter_map(|(name, len)| LogFile::parse(name, *len)).collect();

@@ -22,7 +22,7 @@ use crate::disk::io::{Ctx, Io, Job, Task, TaskOutcome};
 use crate::disk::local_snapshot::inventory_entry;
 use crate::disk::owner::FileJob;
 use crate::disk::snapwriter::{SnapWriter, sync_interval};
-use crate::disk::state::{Install, StateRecord, Trust};
+use crate::disk::state::{Install, StateRecord};
 use crate::disk::watermark::Mark;
 use crate::disk::{Disk, DiskEvent};
 use crate::error::DiskError;
@@ -108,7 +108,7 @@ impl Disk {
     /// Finishes the incoming snapshot, whose tree digest is `digest`, and installs it. [`DiskEvent::Installed`]
     /// follows.
     pub fn incoming_finish(&mut self, digest: Option<u64>, out: &mut Outbox) {
-        self.with_io(out, Self::forget_log_end);
+        self.with_io(out, Self::record_damage);
         if let Some(incoming) = &mut self.incoming {
             let mut io = Io { out, jobs: &mut self.jobs };
             incoming.writer.finish(digest, Job::Incoming, &mut io);
@@ -166,9 +166,8 @@ impl Disk {
         let install = Install { zxid, logs_to: newest_log, snaps_to: newest_snap };
         self.state.fresh = false;
         (self.state.ends, self.log.ends) = Default::default();
-        if zxid < self.log.last && self.state.trust != Trust::Damaged {
-            // The watermark does not cover the new log yet, so recovery could not tell whether it is complete.
-            self.state.trust = Trust::Doubtful;
+        if zxid < self.log.last {
+            self.doubt_log_end();
         }
         let mut begun = self.state;
         self.state.behind = zxid;
@@ -205,7 +204,7 @@ impl Disk {
             steps.extend(write_state(&StateRecord { install, ..self.state }));
             steps.push(vec![DiskOp::Rename(incoming_log_name(first), log_name(first)), DiskOp::FsyncDir(Dir::Log)]);
         }
-        steps.into_iter().chain(write_state(&self.state)).fold(task, Task::step)
+        task.steps(steps).steps(write_state(&self.state))
     }
 
     /// Returns the operations that remove the files superseded by an installed snapshot: the old log, and the other

@@ -37,7 +37,7 @@ impl Disk {
         let holds_log = self.cleaning || self.stale.is_some();
         invariant!(!holds_log || self.log.writing_since().is_none(), "corrupt data is removed before the next write");
         match self.phase {
-            Phase::New => {}
+            Phase::New | Phase::Waiting { .. } => {}
             Phase::Draining => {
                 let is_idle = self.may_rewrite(FileJob::Recovery);
                 invariant!(!is_idle || self.own.is_writing(), "a reload starts as soon as the disk is idle");

@@ -16,8 +16,8 @@ use crate::ids::{DiskOpId, Epoch, Zxid};
 /// The purpose of a disk operation, which determines who handles its completion.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) enum Job {
-    /// Recovery lists a directory. The value is an index into the list of directories.
-    List(usize),
+    /// Recovery lists a directory.
+    List(Dir),
     /// Recovery reads a small file. The value is an index into the list of small files.
     Small(usize),
     /// A read for the stream with this id.
@@ -181,6 +181,9 @@ impl Task {
             self.steps.push(ops);
         }
         self
+    }
+    pub(super) fn steps(self, steps: impl IntoIterator<Item = Vec<DiskOp>>) -> Self {
+        steps.into_iter().fold(self, Self::step)
     }
 }
 

@@ -4,7 +4,7 @@
 //! it. The watermark names a durable record. If the log is intact from there on, its last record bounds everything that
 //! this server has acknowledged, whatever has happened to the earlier ones.
 //!
-//! That holds only while the files are as the damage left them. So the damage is not recorded in `quorate/state` until
+//! That holds only while the files are as the damage left them. The damage is not recorded in `quorate/state` until
 //! a sync is about to change them, and each recovery before that finds both the damage and the end again.
 
 use alloc::boxed::Box;
@@ -14,10 +14,9 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::disk::Disk;
-use crate::disk::epochs::write_state;
-use crate::disk::io::{Io, Task, TaskOutcome};
+use crate::disk::io::Io;
 use crate::disk::origin::Origin;
-use crate::disk::recover::Recovery;
+use crate::disk::recover::{Recovery, Step};
 use crate::disk::scan::{LogScan, ScanParams, Verdict};
 use crate::disk::state::Trust;
 use crate::disk::stream::{Stream, StreamEvent};
@@ -64,7 +63,8 @@ impl Disk {
             LogScan::new(ScanParams { base: mark.zxid, mark: Some(mark), ends, unread: Vec::new(), max, mutants });
         let stream = self.read_log_from(file, mark.offset - 1, &mut scan, io);
         scan.skip_to(mark.offset);
-        r.search(Box::new(EndSearch { problem: problem.clone(), scan, file, stream, is_before_mark: true }));
+        r.step =
+            Step::LogEnd(Box::new(EndSearch { problem: problem.clone(), scan, file, stream, is_before_mark: true }));
         true
     }
 
@@ -77,7 +77,7 @@ impl Disk {
     }
 
     pub(super) fn on_log_end_chunk(&mut self, r: &mut Recovery, event: StreamEvent, io: &mut Io<'_>) {
-        let Some(search) = r.end_search() else { return };
+        let Step::LogEnd(search) = &mut r.step else { return };
         let end = match event {
             StreamEvent::Wait => return,
             StreamEvent::Failed(_) => None,
@@ -106,14 +106,5 @@ impl Disk {
         plant!(self.cfg.mutants, DamagedLogEndsAtTheDamage =>
             r.log_end = r.log_end.and(r.scan.as_ref().map(|scan| scan.last)));
         self.conclude(r, problem, io);
-    }
-
-    /// Records the damage, because the files are about to change and will no longer show how far the log went.
-    pub(super) fn forget_log_end(&mut self, io: &mut Io<'_>) {
-        if self.log_end.take().is_some() && self.state.trust != Trust::Damaged {
-            self.state.trust = Trust::Damaged;
-            let [write, rename] = write_state(&self.state);
-            self.tasks.push(Task::new(TaskOutcome::Health).step(write).step(rename), io);
-        }
     }
 }

@@ -92,7 +92,7 @@ impl Disk {
         }
         let task = Task::new(TaskOutcome::Health);
         let task = match &members {
-            Some(members) => write(members).into_iter().fold(task, Task::step),
+            Some(members) => task.steps(write(members)),
             None => task.step(vec![DiskOp::Unlink(side(name::MEMBERS)), DiskOp::FsyncDir(Dir::Side)]),
         };
         self.members = members;

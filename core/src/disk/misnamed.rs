@@ -36,7 +36,7 @@ impl Disk {
             steps.extend(write_epoch(name::INTENT_NEW, name::CURRENT_TMP, snap.end.epoch()));
         }
         steps.push(self.rename_to_end(i, is_exact));
-        self.tasks.push(steps.into_iter().fold(Task::new(TaskOutcome::Resumed), Task::step), io);
+        self.tasks.push(Task::new(TaskOutcome::Resumed).steps(steps), io);
         true
     }
 

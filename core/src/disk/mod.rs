@@ -5,6 +5,7 @@
 //! execute on the log lane, one task at a time.
 
 mod conclude;
+mod decide;
 mod epoch_ends;
 mod epochs;
 mod files;
@@ -38,6 +39,7 @@ mod speed;
 mod state;
 mod stream;
 mod truncate;
+mod trust;
 mod watermark;
 
 use alloc::boxed::Box;
@@ -65,7 +67,7 @@ pub use members::{MEMBERS_FILE, stored_members, with_forced_members};
 pub use offline::{StoredMark, StoredState, stored_ensemble, stored_lineage};
 pub(crate) use preserve::KeptBecause;
 pub use preserve::{KEPT_DIR, purgeable_since};
-pub use resolution::resolution_file;
+pub use resolution::{read_resolution_file, resolution_file};
 pub use scrub::FileStatus;
 
 /// Receives the snapshot and the log records that recovery reads.
@@ -221,8 +223,14 @@ pub enum DiskEvent {
 /// limit is higher. The limit only bounds the memory that garbage in the log can consume.
 const SEARCH_PAYLOAD_MAX: usize = 16 << 20;
 
-/// What a server says to an operator whose restore it may have taken for damage.
-pub(crate) const RESTORE_ADVICE: &str = "If you have just restored version-2, delete the file quorate-stamp in it";
+/// Says what a standalone server with this damage waits for.
+#[must_use]
+pub fn standalone_obstacle(damage: &str) -> String {
+    format!(
+        "the data directory is damaged: {damage}. No files were changed, and the server goes on when the missing ones \
+         are back. To go on with what it can read, as after a restore of files, run `quorate members resolve ZOO.CFG`"
+    )
+}
 
 /// The lifecycle phase of the storage layer.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -231,6 +239,10 @@ enum Phase {
     /// A reload is waiting for in-flight operations to finish.
     Draining,
     Recovering(Box<recover::Recovery>),
+    /// A standalone server has found damage. It changes nothing, and reads its files again at this time.
+    Waiting {
+        until: Millis,
+    },
     Ready,
 }
 
@@ -274,6 +286,8 @@ pub struct Disk {
     /// Once the server has been told to stop: the time from which a failure ends a repair for good.
     #[serde(default)]
     retries_until: Option<Millis>,
+    /// What recovery has found missing or unreadable, until that is repaired.
+    damage: Option<String>,
     /// The last zxid that the log had, if it is damaged and that is known.
     log_end: Option<Zxid>,
     /// The snapshots that `quorate/lineage` describes, in ascending order.
@@ -338,6 +352,7 @@ impl Disk {
             scrub: scrub::Scrub::new(&cfg.storage),
             repair: None,
             retries_until: None,
+            damage: None,
             log_end: None,
             described: Vec::new(),
             provenance: provenance::ProvenanceFile::default(),
@@ -492,7 +507,7 @@ impl Disk {
         }
         let Phase::Recovering(mut r) = core::mem::replace(&mut self.phase, Phase::New) else { return Ok(()) };
         let handled = match job {
-            Job::List(i) => self.on_directory_listed(&mut r, i, result, ctx),
+            Job::List(dir) => self.on_directory_listed(&mut r, dir, result, ctx),
             Job::Small(i) => self.on_small_file_read(&mut r, i, result, ctx),
             Job::Stream(id) => {
                 self.on_recovery_read(&mut r, ticket, id, result, ctx);
@@ -572,16 +587,15 @@ impl Disk {
 
     /// Starts any work that was waiting for another operation to finish.
     fn resume_pending_work(&mut self, out: &mut Outbox) {
-        let mut jobs = core::mem::take(&mut self.jobs);
-        let mut io = Io { out, jobs: &mut jobs };
-        if self.updates_watermark() {
-            self.mark.pump(self.now, self.is_slow(self.now), &mut io);
-        }
-        self.rename_local_snapshot(&mut io);
-        self.continue_truncation(&mut io);
-        self.install(&mut io);
-        self.begin_purge(&mut io);
-        self.jobs = jobs;
+        self.with_io(out, |disk, io| {
+            if disk.updates_watermark() {
+                disk.mark.pump(disk.now, disk.is_slow(disk.now), io);
+            }
+            disk.rename_local_snapshot(io);
+            disk.continue_truncation(io);
+            disk.install(io);
+            disk.begin_purge(io);
+        });
         self.reload_if_idle(out);
     }
 
@@ -589,8 +603,11 @@ impl Disk {
     #[must_use]
     #[inline]
     pub fn next_deadline(&self) -> Option<Millis> {
-        if self.dead || !matches!(self.phase, Phase::Ready) {
-            return None;
+        match self.phase {
+            _ if self.dead => return None,
+            Phase::Ready => {}
+            Phase::Waiting { until } => return Some(until),
+            Phase::New | Phase::Draining | Phase::Recovering(_) => return None,
         }
         let mark = earlier(self.mark.next_deadline().filter(|_| self.updates_watermark()), self.measure_at());
         let repair = self.repair.as_ref().and_then(|repair| repair.next_deadline(self.log.durable));
@@ -601,7 +618,9 @@ impl Disk {
     pub fn tick(&mut self, now: Now, out: &mut Outbox) {
         self.now = self.now.max(now.mono_ms);
         self.own.retry_at.take_if(|at| *at <= now.mono_ms);
-        if !self.dead && matches!(self.phase, Phase::Ready) {
+        if matches!(self.phase, Phase::Waiting { until } if until <= self.now) {
+            self.reload(out);
+        } else if !self.dead && matches!(self.phase, Phase::Ready) {
             self.with_io(out, |disk, io| {
                 if disk.updates_watermark() {
                     disk.measure_if_due();
@@ -635,20 +654,19 @@ impl Disk {
             return;
         }
         if self.stale.is_some() && self.log.has_buffered() {
-            self.with_io(out, Self::forget_log_end);
+            self.with_io(out, Self::record_damage);
         }
         let awaits_repair = self.repair_holds_log();
         let mut io = Io { out, jobs: &mut self.jobs };
         if core::mem::take(&mut self.trust_dirty) {
-            let [write, rename] = epochs::write_state(&self.state);
-            self.tasks.push(Task::new(TaskOutcome::Health).step(write).step(rename), &mut io);
+            self.tasks.push(Task::new(TaskOutcome::Health).steps(epochs::write_state(&self.state)), &mut io);
         }
         if self.log.has_buffered()
             && let Some(steps) = self.stale.take()
         {
             self.cleaning = true;
             let lower = self.mark.lower(watermark::Mark::default());
-            let task = steps.into_iter().fold(Task::new(TaskOutcome::Cleaned).step(lower), Task::step);
+            let task = Task::new(TaskOutcome::Cleaned).step(lower).steps(steps);
             let last = self.log.durable;
             self.files.logs.retain(|f| f.first <= last);
             self.files.snaps.retain(|s| s.zxid <= last && s.trusted);
@@ -719,6 +737,9 @@ impl Disk {
     }
     /// Returns whether a server that stops must still wait for its disk.
     pub(crate) fn delays_stop(&self) -> bool {
+        if matches!(self.phase, Phase::Waiting { .. }) {
+            return !self.tasks.is_idle();
+        }
         self.is_busy() || self.is_checking() || self.needs_repair() || self.mark.is_busy()
     }
     /// Returns whether the data directory was empty at startup and still has no snapshot.
@@ -731,6 +752,11 @@ impl Disk {
     pub fn health(&self) -> Health {
         self.health
     }
+    /// Returns what recovery has found missing or unreadable. A standalone server waits with it, and does not recover.
+    #[must_use]
+    pub fn damage(&self) -> Option<&str> {
+        self.damage.as_deref()
+    }
     /// Returns the durable `acceptedEpoch`.
     #[must_use]
     pub fn accepted_epoch(&self) -> Epoch {
@@ -740,18 +766,6 @@ impl Disk {
     #[must_use]
     pub fn current_epoch(&self) -> Epoch {
         self.epochs.current
-    }
-
-    /// Marks the disk as intact, because this server has durably synced with a leader. The next [`Disk::flush`]
-    /// persists the change.
-    pub fn synchronised(&mut self) {
-        if self.health != Health::Intact || matches!(self.state.trust, state::Trust::Damaged | state::Trust::Doubtful) {
-            self.health = Health::Intact;
-            self.log_end = None;
-            self.state.trust = state::Trust::Trusted;
-            self.state.ends = self.log.durable_ends();
-            self.trust_dirty = true;
-        }
     }
 
     /// Records that all transactions up to `zxid` are committed. The hint is persisted lazily, so a restart may find an

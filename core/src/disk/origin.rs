@@ -17,16 +17,15 @@ use crate::ids::{Epoch, Zxid};
 use crate::mutant::plant;
 
 /// Where the files in `version-2` come from. Recovery takes the first that fits.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(super) enum Origin {
-    /// No log, snapshot or epoch file is left. A faulty disk loses some files, but an operator removes them all.
-    Emptied,
-    /// They contradict `quorate/`, and the driver has seen that the directory is a restored copy.
-    Replaced,
+    /// No log or snapshot is left, and the file `initialize` says that this is intended.
+    Reset,
     /// Both epoch files are ahead of the state record, so ZooKeeper has run since.
     ZooKeeper,
     /// There is no readable state record.
     Unrecorded,
+    #[default]
     Own,
 }
 
@@ -34,11 +33,6 @@ impl Origin {
     /// Returns whether the files in `quorate/`, as far as they exist, are about this history.
     pub(super) const fn is_described(self) -> bool {
         matches!(self, Self::Own | Self::Unrecorded)
-    }
-
-    /// Returns whether an operator has put another history in the place of the recorded one.
-    pub(super) const fn is_reset(self) -> bool {
-        matches!(self, Self::Emptied | Self::Replaced)
     }
 }
 
@@ -54,8 +48,7 @@ impl Disk {
         let difference = r.record.map(|record| files.compare_with(&record));
         let had_history = record.shows_history() || r.mark.is_some_and(|slot| slot.mark.zxid > Zxid::ZERO);
         r.origin = match difference {
-            Some(_) if had_history && r.is_emptied() => Origin::Emptied,
-            _ if r.origin == Origin::Replaced => Origin::Replaced,
+            Some(_) if had_history && r.is_reset() => Origin::Reset,
             Some(EpochDifference::BothNewer) => Origin::ZooKeeper,
             Some(_) => Origin::Own,
             None => Origin::Unrecorded,
@@ -65,8 +58,8 @@ impl Disk {
             Origin::Own => r.log_start = record.behind,
             // ZooKeeper may have truncated the log, or have been repaired by its leader.
             Origin::ZooKeeper => (self.state.ends, self.state.trust) = (EpochEnds::default(), Trust::Unknown),
-            Origin::Emptied | Origin::Replaced if r.record.is_some() => self.forget_history(r, record, files),
-            Origin::Emptied | Origin::Replaced | Origin::Unrecorded => {}
+            Origin::Reset => self.forget_history(r, record, files),
+            Origin::Unrecorded => {}
         }
         Ok(())
     }
@@ -180,20 +173,10 @@ impl Disk {
     fn forget_history(&mut self, r: &mut Recovery, record: StateRecord, files: EpochFiles) {
         r.untrusted = None;
         r.mark.iter_mut().for_each(|slot| slot.mark = Mark::default());
-        // The log says which epoch it has reached. With a higher one, a copy that lacks its end could win an election.
         r.current = None;
-        let (accepted, fresh) = (files.accepted.at_least(record.accepted), r.origin == Origin::Emptied);
-        let trust = if fresh || self.is_standalone() { Trust::Unknown } else { Trust::Doubtful };
-        self.state = StateRecord { accepted, fresh, trust, ids: record.ids, ..StateRecord::default() };
-        let text = if fresh {
-            "version-2 was emptied, but the directory quorate still describes the previous history; discarding that \
-             description and starting as an empty server"
-        } else {
-            "version-2 was replaced since this server last wrote to it, and the directory quorate describes a \
-             different history; using the files in version-2"
-        };
-        let doubt =
-            ". Until it has synced with a leader, this server counts towards a quorum only if all voters are present";
-        self.late.push(DiskEvent::Warning(format!("{text}{}", if trust == Trust::Doubtful { doubt } else { "" })));
+        let accepted = files.accepted.at_least(record.accepted);
+        self.state = StateRecord { accepted, fresh: true, ids: record.ids, ..StateRecord::default() };
+        let text = "version-2 was emptied and the file initialize exists, so this server starts without its history";
+        self.late.push(DiskEvent::Warning(text.into()));
     }
 }

@@ -79,7 +79,7 @@ impl Disk {
             FileJob::Installation => self.incoming.as_ref().map(|incoming| incoming.is_installing()),
             FileJob::Recovery => match self.phase {
                 Phase::Ready => None,
-                Phase::New | Phase::Draining => Some(false),
+                Phase::New | Phase::Draining | Phase::Waiting { .. } => Some(false),
                 Phase::Recovering(_) => Some(true),
             },
         };

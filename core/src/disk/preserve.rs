@@ -41,7 +41,7 @@ pub(crate) enum KeptBecause {
     Unverified,
     /// Like `Unverified`, but the leader's tree also has no application znode in common with the old tree.
     Unrelated,
-    /// The leader lacks committed transactions, and `quorate members force` accepted that.
+    /// The leader lacks transactions, and `quorate members force` or `resolve` accepted that.
     Forced,
     /// `quorate members resolve` chose another history, or accepted damage to this one.
     Resolved,

@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::disk::decide::Refusal;
 use crate::disk::epochs::Epochs;
 use crate::disk::files::{
     RENAMED, data, name, parse_incoming_log_name, renamed_log, renamed_snapshot, side, snapshot_name,
@@ -22,10 +23,10 @@ use crate::disk::scan::{LogScan, ScanParams};
 use crate::disk::state::StateRecord;
 use crate::disk::stream::{Stream, StreamEvent};
 use crate::disk::watermark::{Mark, Slot};
-use crate::disk::{Disk, DiskEvent, Phase};
+use crate::disk::{Disk, DiskEvent, Phase, standalone_obstacle};
 use crate::error::DiskError;
 use crate::event::{Dir, DiskOp, DiskReply, FileName, Halt, Lane, Outbox};
-use crate::ids::{DiskOpId, Epoch, Zxid};
+use crate::ids::{DiskOpId, Epoch, Millis, Zxid};
 use crate::mutant::plant;
 use crate::wire::snapshot::{FileDecoder, Trailer};
 use crate::wire::txn::TxnDigest;
@@ -35,11 +36,11 @@ const MAX_SNAPSHOT_CANDIDATES: usize = 100;
 /// The maximum size of a small metadata file, in bytes.
 const SMALL_MAX: u64 = 4096;
 const SMALL_TRIES: u32 = 3;
-const NO_FILES: &str = "all snapshots and transaction logs are missing (to start empty on purpose, stop the server and \
-                        remove the other files in version-2 too)";
+const NO_FILES: &str =
+    "all snapshots and transaction logs are missing (to start empty on purpose, create the file initialize in dataDir)";
+/// The time in ms after which a damaged standalone server reads its files again.
+const RETRY_MS: Millis = 5000;
 const DIRS: [Dir; 4] = [Dir::Data, Dir::Log, Dir::Side, Dir::Base];
-/// The index of `Dir::Base` in [`DIRS`].
-pub(super) const BASE: usize = 3;
 
 /// The indices of the small metadata files in `Recovery::small`.
 pub(super) mod small {
@@ -89,9 +90,10 @@ pub(super) enum SmallFile {
     Unreadable,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
-enum Step {
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) enum Step {
     /// The directories are being listed, or the small files are being read.
+    #[default]
     Names,
     /// An interrupted snapshot installation or an operator's resolution is being completed.
     Resuming,
@@ -114,10 +116,11 @@ impl Step {
 }
 
 /// The state of a recovery in progress.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Recovery {
-    step: Step,
-    pub(super) lists: [Vec<(String, u64)>; 4],
+    pub(super) step: Step,
+    /// The names and lengths of the files, by [`Dir`].
+    lists: [Vec<(String, u64)>; DIRS.len()],
     pub(super) small: [SmallFile; small::COUNT],
     tries: u32,
     waiting: usize,
@@ -147,36 +150,10 @@ pub(super) struct Recovery {
     pub(super) log_end: Option<Zxid>,
     /// The result to report in [`DiskEvent::Recovered`].
     pub(super) outcome: Option<super::Recovered>,
-    pub(super) fatal: Option<String>,
+    pub(super) refusal: Option<Refusal>,
 }
 
 impl Recovery {
-    fn new(origin: Origin) -> Self {
-        Self {
-            step: Step::Names,
-            lists: Default::default(),
-            small: Default::default(),
-            tries: 0,
-            waiting: 0,
-            record: None,
-            origin,
-            log_start: Zxid::ZERO,
-            untrusted: None,
-            current: None,
-            mark: None,
-            unread: Vec::new(),
-            base: None,
-            exact: false,
-            reported: false,
-            scan: None,
-            loaded: 0,
-            has_searched: false,
-            log_end: None,
-            outcome: None,
-            fatal: None,
-        }
-    }
-
     /// Returns the watermark, if it is about these files.
     fn own_mark(&self) -> Option<Mark> {
         self.mark.map(|slot| slot.mark).filter(|_| self.origin.is_described())
@@ -187,69 +164,57 @@ impl Recovery {
         self.mark.is_none() && self.origin == Origin::Own && self.record.is_some_and(|r| r.shows_history())
     }
 
-    /// Returns whether no log, snapshot or epoch file remains.
-    pub(super) fn is_emptied(&self) -> bool {
-        let is_history = |(name, _): &(String, u64)| name.starts_with("log.") || name.starts_with("snapshot.");
-        !self.lists[..2].iter().flatten().any(is_history)
-            && self.small[..small::STATE].iter().all(|file| matches!(file, SmallFile::Absent))
+    /// Returns whether an operator has removed all logs and snapshots, and has declared that intended.
+    pub(super) fn is_reset(&self) -> bool {
+        let is_history = |name: &str| name.starts_with("log.") || name.starts_with("snapshot.");
+        !self.names(Dir::Data).chain(self.names(Dir::Log)).any(is_history) && self.has(Dir::Base, name::INITIALIZE)
     }
 
     /// Returns the first zxid of each log that an interrupted installation has left.
     pub(super) fn incoming_logs(&self) -> impl Iterator<Item = Zxid> {
-        self.lists[1].iter().filter_map(|(name, _)| parse_incoming_log_name(name))
+        self.names(Dir::Log).filter_map(parse_incoming_log_name)
     }
 
-    pub(super) fn search(&mut self, search: Box<EndSearch>) {
-        self.step = Step::LogEnd(search);
+    pub(super) fn names(&self, dir: Dir) -> impl Iterator<Item = &str> {
+        self.lists[dir as usize].iter().map(|(name, _)| name.as_str())
     }
 
-    pub(super) fn end_search(&mut self) -> Option<&mut EndSearch> {
-        if let Step::LogEnd(search) = &mut self.step { Some(search) } else { None }
-    }
-
-    pub(super) fn has(&self, dir: usize, name: &str) -> bool {
-        self.lists[dir].iter().any(|(n, _)| n == name)
+    pub(super) fn has(&self, dir: Dir, name: &str) -> bool {
+        self.names(dir).any(|other| other == name)
     }
 }
 
 impl Disk {
     /// Starts recovery by listing the directories. The completions drive the remaining steps.
     pub(super) fn begin_recovery(&mut self, io: &mut Io<'_>) {
-        self.phase = Phase::Recovering(Box::new(Self::list_directories(Origin::Own, io)));
-    }
-
-    /// Lists the directories and returns a new recovery. The `origin` holds unless the small files show another.
-    pub(super) fn list_directories(origin: Origin, io: &mut Io<'_>) -> Recovery {
-        let mut recovery = Recovery::new(origin);
-        recovery.waiting = DIRS.len();
-        for (i, dir) in DIRS.into_iter().enumerate() {
-            io.op(Lane::Bulk, DiskOp::List(dir), Job::List(i));
+        for dir in DIRS {
+            io.op(Lane::Bulk, DiskOp::List(dir), Job::List(dir));
         }
-        recovery
+        self.phase = Phase::Recovering(Box::new(Recovery { waiting: DIRS.len(), ..Recovery::default() }));
     }
 
     /// Handles the listing of one directory.
     pub(super) fn on_directory_listed(
         &mut self,
         r: &mut Recovery,
-        dir: usize,
+        dir: Dir,
         result: Result<DiskReply, DiskError>,
         ctx: &mut Ctx<'_>,
     ) -> Result<(), Halt> {
-        r.lists[dir] = match result {
+        r.lists[dir as usize] = match result {
             Ok(DiskReply::Files(list)) => list,
             Err(DiskError::NotFound) => Vec::new(),
-            Err(e) => return Err(Halt::Disk(format!("cannot list the directory {:?}: {e}", DIRS[dir]))),
+            Err(e) => return Err(Halt::Disk(format!("cannot list the directory {dir:?}: {e}"))),
             Ok(_) => unreachable!("a directory listing must complete with file names"),
         };
         r.waiting -= 1;
         if r.waiting > 0 {
             return Ok(());
         }
-        self.files.set_snaps(&r.lists[0]);
-        self.files.set_logs(&r.lists[1]);
+        self.files.set_snaps(&r.lists[Dir::Data as usize]);
+        self.files.set_logs(&r.lists[Dir::Log as usize]);
         for (i, file) in small_files().into_iter().enumerate() {
-            if r.has(if file.dir == Dir::Side { 2 } else { 0 }, &file.name) {
+            if r.has(file.dir, &file.name) {
                 r.waiting += 1;
                 read_small_file(i, &mut ctx.io);
             }
@@ -298,12 +263,12 @@ impl Disk {
             return Ok(());
         }
         for tmp in [name::OWN_TMP, name::INCOMING_TMP] {
-            if r.has(0, tmp) {
+            if r.has(Dir::Data, tmp) {
                 ctx.io.op(Lane::Bulk, DiskOp::Unlink(data(tmp)), Job::Unawaited);
             }
         }
-        let renamed = r.lists[0].iter().filter(|(name, _)| renamed_snapshot(name).is_some());
-        for (name, _) in renamed.chain(r.lists[1].iter().filter(|(name, _)| renamed_log(name).is_some())) {
+        let renamed = r.names(Dir::Data).filter(|name| renamed_snapshot(name).is_some());
+        for name in renamed.chain(r.names(Dir::Log).filter(|name| renamed_log(name).is_some())) {
             self.late.push(DiskEvent::Warning(format!("{name}: {RENAMED}")));
         }
         let first = self.files.snaps.len().checked_sub(1);
@@ -314,8 +279,8 @@ impl Disk {
     /// Completes a snapshot installation that a crash interrupted. Returns `false` if there is nothing to complete.
     fn resume_install(&mut self, r: &mut Recovery, install: super::state::Install, io: &mut Io<'_>) -> bool {
         let target = snapshot_name(install.zxid, self.cfg.storage.compression);
-        let written = r.has(0, name::INCOMING_TMP);
-        if !written && !r.has(0, &target.name) {
+        let written = r.has(Dir::Data, name::INCOMING_TMP);
+        if !written && !r.has(Dir::Data, &target.name) {
             return false;
         }
         self.state.behind = install.zxid;
@@ -364,7 +329,6 @@ impl Disk {
         if logs && (snaps || !(self.cfg.storage.trust_empty || self.state.fresh)) {
             let what = if snaps { "no snapshot can be read" } else { "there are transaction logs but no snapshot" };
             let hint = if snaps { "" } else { " (set snapshot.trust.empty=true to accept this)" };
-            r.scan = None;
             self.conclude(r, Some(format!("{what}{hint}")), &mut ctx.io);
             return;
         }
@@ -470,7 +434,9 @@ impl Disk {
             (snap.end, if let SmallFile::Bytes(file) = &r.small[small::LINEAGE] { Some(&file[..]) } else { None });
         ctx.sink.snapshot_lineage(self.read_lineage(file, (zxid, digest)), end);
         r.base = Some(i);
-        if zxid < r.log_start {
+        // A restored copy has the log that the record says was purged.
+        let has_log = self.files.logs.first().is_some_and(|log| log.first <= zxid.next());
+        if zxid < r.log_start && !(has_log && self.accepts_loss()) {
             self.conclude(r, Some(missing_snapshot_message(r.log_start)), &mut ctx.io);
             return;
         }
@@ -485,7 +451,7 @@ impl Disk {
             self.files.forget_renamed_logs(base, replaces_logs);
             self.files.log_from(base)
         });
-        r.unread.extend(r.lists[0].iter().filter_map(|(name, _)| renamed_snapshot(name)));
+        r.unread.extend(r.names(Dir::Data).filter_map(renamed_snapshot).collect::<Vec<_>>());
         self.log.count = 0;
         self.log.bytes = 0;
         let setup = ScanParams {
@@ -510,7 +476,7 @@ impl Disk {
         };
         let (name, first, end) = (file.name.clone(), file.first, file.end);
         plant!(self.cfg.mutants, HalfHeaderStopsRecovery => if end < crate::wire::txnlog::HEADER_LEN as u64 {
-            r.fatal = Some(format!("{} has no header", name.name));
+            r.refusal = Some(Refusal::Exit(format!("{} has no header", name.name)));
             self.conclude(r, None, &mut ctx.io);
             return;
         });
@@ -590,8 +556,17 @@ impl Disk {
             self.begin_recovery(&mut ctx.io);
             return;
         }
+        if let Some(Refusal::Damage(what)) = r.refusal {
+            self.phase = Phase::Waiting { until: self.now + RETRY_MS };
+            let late = core::mem::take(&mut self.late);
+            if self.damage.as_ref() != Some(&what) {
+                ctx.events.extend(late.into_iter().chain([DiskEvent::Error(standalone_obstacle(&what))]));
+            }
+            self.damage = Some(what);
+            return;
+        }
         ctx.events.append(&mut self.late);
-        if let Some(reason) = r.fatal {
+        if let Some(Refusal::Exit(reason)) = r.refusal {
             self.dead = true;
             ctx.events.push(DiskEvent::Fatal(Halt::BadData(reason)));
             return;
@@ -599,20 +574,12 @@ impl Disk {
         self.epochs = Epochs { accepted: self.state.accepted, current: self.state.current };
         self.intent = 0;
         self.scrub.start(self.now, self.wall, self.health);
-        if r.has(BASE, name::INITIALIZE) {
+        if r.has(Dir::Base, name::INITIALIZE) {
             // The `initialize` file is valid for one start only (docs/protocol/storage.md 8, step 2). The state record
             // remembers its effect.
             ctx.io.op(Lane::Log, DiskOp::Unlink(FileName::new(Dir::Base, name::INITIALIZE)), Job::Unawaited);
         }
-        if r.has(2, name::REPLACED) {
-            // The state record now describes the files that are present, so the marker is obsolete.
-            ctx.io.op(Lane::Log, DiskOp::Unlink(side(name::REPLACED)), Job::Unawaited);
-        }
         ctx.events.extend(r.outcome.map(DiskEvent::Recovered));
-    }
-
-    pub(super) fn enter_writing_step(r: &mut Recovery) {
-        r.step = Step::Writing;
     }
 
     /// Runs recovery again once the operations in flight have finished. This is needed when the tree in memory no

@@ -266,7 +266,7 @@ impl Disk {
     fn push_repair_task(&mut self, outcome: fn(u64) -> TaskOutcome, steps: Vec<Vec<DiskOp>>, io: &mut Io<'_>) {
         let number = self.tasks.count();
         self.repair.iter_mut().for_each(|repair| repair.task = number);
-        self.tasks.push(steps.into_iter().fold(Task::new(outcome(number)), Task::step), io);
+        self.tasks.push(Task::new(outcome(number)).steps(steps), io);
     }
 
     /// Continues after the repair's task with this number has succeeded.

@@ -19,11 +19,11 @@ use crate::disk::recover::{Recovery, SmallFile, small};
 use crate::disk::scan::Verdict;
 use crate::disk::state::{StateRecord, Trust};
 use crate::disk::watermark::Mark;
-use crate::disk::{Disk, DiskEvent, KEPT_DIR};
-use crate::event::{Dir, DiskOp, Outbox, Resolution};
+use crate::disk::{Disk, DiskEvent, KEPT_DIR, Phase};
+use crate::event::{Dir, DiskOp, Health, Outbox, Resolution};
 use crate::ids::{Position, Sid, Zxid};
 use crate::jute::Put as _;
-use crate::lineage::{put_position, read_position};
+use crate::lineage::{RESOLVED_EPOCH_GAP, put_position, read_position};
 
 const MAGIC: i32 = 0x5152_5253;
 const VERSION: i32 = 1;
@@ -35,6 +35,8 @@ pub(super) enum Stored {
     Pending(Resolution),
     /// The local files were set aside, and this server is waiting for the history of the given server.
     Awaiting(Sid, Position),
+    /// The history was kept, and this server has not begun an epoch since. Format 2 added this.
+    Kept,
     /// The file is corrupt.
     Unreadable,
 }
@@ -44,6 +46,7 @@ fn encode(stored: Stored) -> Vec<u8> {
         Stored::Pending(Resolution::Keep) => (1, Sid(0), Position::default()),
         Stored::Pending(Resolution::Follow { server, committed }) => (2, server, committed),
         Stored::Awaiting(server, committed) => (3, server, committed),
+        Stored::Kept => (4, Sid(0), Position::default()),
         Stored::Unreadable => unreachable!("a corrupt file is never written"),
     };
     frame_versioned(MAGIC, VERSION, |out| {
@@ -59,6 +62,7 @@ pub(super) fn decode(bytes: &[u8]) -> Option<Stored> {
         (1, ..) => Some(Stored::Pending(Resolution::Keep)),
         (2, server, committed) => Some(Stored::Pending(Resolution::Follow { server, committed })),
         (3, server, committed) => Some(Stored::Awaiting(server, committed)),
+        (4, ..) => Some(Stored::Kept),
         _ => None,
     }
 }
@@ -68,6 +72,12 @@ pub(super) fn decode(bytes: &[u8]) -> Option<Stored> {
 #[must_use]
 pub fn resolution_file(resolution: Resolution) -> (&'static str, Vec<u8>) {
     (name::RESOLUTION, encode(Stored::Pending(resolution)))
+}
+
+/// Returns the decision in a file of [`resolution_file`].
+#[must_use]
+pub fn read_resolution_file(bytes: &[u8]) -> Option<Resolution> {
+    if let Stored::Pending(resolution) = decode(bytes)? { Some(resolution) } else { None }
 }
 
 pub(super) fn write(stored: Stored) -> [Vec<DiskOp>; 2] {
@@ -83,8 +93,11 @@ impl Disk {
     /// Stores `resolution`. The next [`Disk::reload`] carries it out.
     pub(crate) fn resolve(&mut self, resolution: Resolution, out: &mut Outbox) {
         if !self.dead {
-            let task = write(Stored::Pending(resolution)).into_iter().fold(Task::new(TaskOutcome::Health), Task::step);
+            let task = Task::new(TaskOutcome::Health).steps(write(Stored::Pending(resolution)));
             self.tasks.push(task, &mut Io { out, jobs: &mut self.jobs });
+        }
+        if let Phase::Waiting { until } = &mut self.phase {
+            *until = self.now;
         }
     }
 
@@ -92,6 +105,11 @@ impl Disk {
     /// transaction of that history.
     pub(crate) fn awaited_history(&self) -> Option<(Sid, Position)> {
         if let Some(Stored::Awaiting(server, committed)) = self.resolution { Some((server, committed)) } else { None }
+    }
+
+    /// Returns whether an operator has chosen this server's history, and it has not begun an epoch since.
+    pub(crate) fn is_kept(&self) -> bool {
+        self.resolution == Some(Stored::Kept) && self.health == Health::Intact
     }
 
     /// Returns whether an operator has told recovery to trust what it can read.
@@ -128,7 +146,7 @@ impl Disk {
         let names = logs.iter().map(|f| f.first).chain(snaps.iter().map(|s| s.zxid));
         let last = names.chain(r.mark.map(|slot| slot.mark.zxid)).max().unwrap_or_default();
         let history = logs.iter().map(|f| f.name.clone()).chain(snaps.iter().map(|s| s.name.clone()));
-        let rest = [data(name::CURRENT_TMP), data(name::ACCEPTED_TMP), side(name::WATERMARK), side(name::REPLACED)];
+        let rest = [data(name::CURRENT_TMP), data(name::ACCEPTED_TMP), side(name::WATERMARK)];
         let members = self.members.take().map(|_| side(name::MEMBERS));
         let mut unlink: Vec<DiskOp> = history.chain(rest).chain(members).map(DiskOp::Unlink).collect();
         unlink.extend([Dir::Log, Dir::Data, Dir::Side].map(DiskOp::FsyncDir));
@@ -153,14 +171,14 @@ impl Disk {
         if !matches!(verdict, Verdict::Whole) || r.base.is_none() {
             steps.push(self.preserve_resolved(last, truncate_at));
         }
-        self.mark.reset(r.mark, r.has(2, name::WATERMARK));
+        self.mark.reset(r.mark, r.has(Dir::Side, name::WATERMARK));
         self.mark.uncommit(last);
         steps.push(self.mark.lower(Mark::default()));
         steps.extend(self.clear_damage(truncate_at, last));
         // The next start would again find these snapshots, which cannot be read, and which the log does not replace.
-        let renamed = r.lists[0].iter().filter(|(name, _)| renamed_snapshot(name).is_some_and(|zxid| zxid > last));
+        let renamed = r.names(Dir::Data).filter(|name| renamed_snapshot(name).is_some_and(|zxid| zxid > last));
         let unread = self.files.snaps.iter().filter(|_| r.base.is_none()).map(|snap| snap.name.clone());
-        for file in renamed.map(|(name, _)| data(name)).chain(unread) {
+        for file in renamed.map(data).chain(unread) {
             steps.extend([vec![keep_unreadable(&file)], vec![DiskOp::Unlink(file)]]);
         }
         steps.push(vec![DiskOp::FsyncDir(Dir::Data)]);
@@ -178,9 +196,9 @@ impl Disk {
         state.ends = EpochEnds::default();
         state.behind = state.behind.min(base.unwrap_or_default());
         state.current = r.current.unwrap_or_default().max(last.epoch());
-        state.accepted = state.accepted.max(state.current);
+        state.accepted = (state.accepted.max(state.current) + RESOLVED_EPOCH_GAP).min(i32::MAX.into());
         steps.extend(self.write_epochs());
-        steps.push(remove());
+        steps.extend(if self.is_standalone() { vec![remove()] } else { write(Stored::Kept).into() });
         self.carry_out(steps, io);
     }
 
@@ -204,7 +222,7 @@ impl Disk {
     fn carry_out(&mut self, steps: Vec<Vec<DiskOp>>, io: &mut Io<'_>) {
         // The file that was read may be in the page cache only. Nothing is removed before it is durable.
         let task = Task::new(TaskOutcome::Resumed).step(vec![DiskOp::FsyncDir(Dir::Base), DiskOp::FsyncDir(Dir::Side)]);
-        self.tasks.push(steps.into_iter().fold(task, Task::step), io);
+        self.tasks.push(task.steps(steps), io);
     }
 }
 
@@ -218,5 +236,11 @@ mod tests {
         let sample = include_bytes!("../../tests/vectors/side-files/resolution-1");
         assert_eq!(decode(sample), Some(Stored::Awaiting(Sid(2), awaited)));
         assert_eq!(decode(&sample[..sample.len() - 1]), None);
+    }
+
+    #[test]
+    fn format_2_stays_readable() {
+        let sample = include_bytes!("../../tests/vectors/side-files/resolution-2");
+        assert_eq!((decode(sample), &encode(Stored::Kept)[..]), (Some(Stored::Kept), &sample[..]));
     }
 }

@@ -16,12 +16,11 @@ use crate::disk::epochs::write_state;
 use crate::disk::files::LogPosition;
 use crate::disk::io::{Io, Task, TaskOutcome};
 use crate::disk::owner::FileJob;
-use crate::disk::state::Trust;
 use crate::disk::stream::{Stream, StreamEvent};
 use crate::disk::watermark::Mark;
 use crate::disk::{Disk, DiskEvent};
 use crate::error::DiskError;
-use crate::event::{Dir, DiskOp, DiskReply, Health, Outbox};
+use crate::event::{Dir, DiskOp, DiskReply, Outbox};
 use crate::ids::{DiskOpId, Zxid};
 use crate::mutant::plant;
 use crate::wire::snapshot::{FileDecoder, NullSink};
@@ -72,7 +71,7 @@ impl Disk {
             self.with_io(out, Self::fail_local_snapshot);
         }
         self.with_io(out, |disk, io| disk.make_way_for(FileJob::Truncation, io));
-        self.with_io(out, Self::forget_log_end);
+        self.with_io(out, Self::record_damage);
         self.cut = Some(Truncation { to, step: Step::Waiting, base: Zxid::ZERO, last: Zxid::ZERO, end: None, sum: 0 });
         self.with_io(out, Self::continue_truncation);
     }
@@ -266,7 +265,7 @@ impl Disk {
         }
         steps.push(snaps);
         steps.extend(truncation_steps(&self.files.logs, place));
-        self.tasks.push(steps.into_iter().fold(Task::new(TaskOutcome::Truncated { last, ok }), Task::step), io);
+        self.tasks.push(Task::new(TaskOutcome::Truncated { last, ok }).steps(steps), io);
         record_truncation(&mut self.files.logs, place);
         self.files.chain = self.files.chain.min(base);
     }
@@ -287,11 +286,7 @@ impl Disk {
         let text =
             alloc::format!("cannot truncate the log to {}: no valid snapshot and log lead up to that zxid", cut.to);
         self.late.push(DiskEvent::Warning(text));
-        self.state.trust = Trust::Damaged;
-        self.health = Health::Damaged;
-        let done = TaskOutcome::Truncated { last: self.log.last, ok: false };
-        let [write, rename] = write_state(&self.state);
-        self.tasks.push(Task::new(done).step(write).step(rename), io);
+        self.become_damaged(TaskOutcome::Truncated { last: self.log.last, ok: false }, io);
     }
 
     /// Completes the truncation once it is durable.

@@ -29,14 +29,13 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::config::Timing;
-use crate::disk::RESTORE_ADVICE;
 use crate::election::by_sid::BySid;
 use crate::election::links::{Announcement, ReceivedNotification};
 use crate::election::{OwnHistory, REPAIR_ADVICE};
 use crate::ids::{Epoch, Millis, Sid, Zxid};
 use crate::knob::Knobs;
 use crate::mutant::{Mutants, plant};
-use crate::quorum::{Census, Tally, Verifier};
+use crate::quorum::{Census, Tally, Verifier, reaches};
 use crate::wire::notification::{Vote, VoterState};
 use new_voter::Candidacy;
 use standing::Standing;
@@ -93,6 +92,8 @@ pub(crate) struct Circumstances {
     /// The newest epoch and zxid that the server can have acknowledged, if it is damaged and knows them. It then votes
     /// for a candidate that has at least that much.
     pub(crate) damaged_log_end: Option<(Epoch, Zxid)>,
+    /// Whether it reports its history to its leader, which then needs its epoch too.
+    pub(crate) reports_history: bool,
     /// A leader of another ensemble, and the time until which the server does not try to join it again.
     pub(crate) avoided_leader: Option<(Sid, Millis)>,
     pub(crate) accepted_epoch: Epoch,
@@ -162,6 +163,11 @@ const SILENCE_INTERVALS: Millis = 3;
 pub(crate) const NO_CANDIDATE: Sid = Sid(i64::MIN);
 
 const NO_VOTE: Vote = Vote { leader: NO_CANDIDATE, zxid: Zxid(i64::MIN), epoch: i64::MIN };
+
+/// Returns whether the sender has taken part in an epoch, and does not trust its history.
+fn is_damaged(n: &ReceivedNotification) -> bool {
+    n.vote.zxid == Zxid::NONE && n.vote.epoch > 0
+}
 
 impl FastLeaderElection {
     /// Creates the state of a server that has not started an election yet.
@@ -253,10 +259,6 @@ impl FastLeaderElection {
 
     fn takes_part(&self, sid: Sid) -> bool {
         sid == self.me || self.without_history.get(sid).is_some() || self.with_history.get(sid).is_some()
-    }
-
-    pub(super) fn hears_quorum(&self) -> bool {
-        Tally::of(&self.verifier, |sid| self.takes_part(sid)).is_quorum(&self.verifier)
     }
 
     /// Returns whether every other voter is LOOKING without a history, and its notification `fits`.
@@ -529,12 +531,19 @@ impl FastLeaderElection {
         {
             return false;
         }
-        let is_too_old = |end| theirs.leader == self.me || (theirs.epoch, theirs.zxid) < end;
-        if self.verifier.is_voter(self.me) && self.circumstances.damaged_log_end.is_some_and(is_too_old) {
+        let history = (theirs.epoch, theirs.zxid);
+        let is_enough = |end| if self.circumstances.reports_history { history >= end } else { reaches(history, end) };
+        let is_too_old = |end| theirs.leader == self.me || !is_enough(end);
+        let end = self.circumstances.damaged_log_end.filter(|_| self.verifier.is_voter(self.me));
+        if end.is_some_and(is_too_old) {
             return false;
         }
         let matches_own_history = (theirs.zxid, theirs.epoch) == (self.own.zxid, self.own.epoch);
-        let to = if to.leader == self.me { standing.to_beat(to, theirs) } else { to };
+        let to = match (to.leader == self.me, end) {
+            (true, Some(_)) => NO_VOTE,
+            (true, None) => standing.to_beat(to, theirs),
+            (false, _) => to,
+        };
         let may_win = self.may_win(theirs.leader) || introduced;
         plant!(self.mutants(), NewWeightIsIgnored => let may_win = self.may_win(theirs.leader));
         (theirs.leader != self.me || matches_own_history) && may_win && self.is_above(theirs, &to)
@@ -638,6 +647,7 @@ impl FastLeaderElection {
 
     pub(super) fn has_heard_of_transactions(&self) -> bool {
         self.with_history.iter().any(|(_, n)| n.vote.zxid > Zxid::ZERO)
+            || self.without_history.iter().any(|(_, n)| is_damaged(n))
     }
 
     /// Returns whether `decision` must be postponed.
@@ -677,11 +687,12 @@ impl FastLeaderElection {
         let leader_exists = self.seen.iter().any(|(sid, seen)| seen.state != VoterState::Looking && !heard(&sid));
         // Without a majority, there would be no leader in any case.
         let too_few = voters.len() - absent.len() < self.verifier.majority();
-        let is_damaged = |n: &ReceivedNotification| n.vote.zxid == Zxid::NONE && n.vote.epoch > 0;
-        let is_everyone_damaged = self.nothing_but(is_damaged) && self.own.damaged && self.own.epoch > 0;
+        let is_everyone_damaged =
+            self.nothing_but(is_damaged) && self.own.damaged && self.own.epoch > 0 && voters.contains(&self.me);
         if is_everyone_damaged {
             return Some(format!(
-                "no leader can be elected: no voter trusts its data. {RESTORE_ADVICE}. {REPAIR_ADVICE}"
+                "no leader can be elected: no voter trusts its data. {REPAIR_ADVICE}. To go on with what one server \
+                 can read, as after a restore of files, run `quorate members resolve ZOO.CFG --keep ID` there"
             ));
         }
         if all_empty || leader_exists || too_few || empty.is_empty() || absent.is_empty() {

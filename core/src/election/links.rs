@@ -105,6 +105,8 @@ struct Remote {
     affiliation: Option<Greeting>,
     /// What the server's last notification on that connection has shown.
     seen: Sighting,
+    /// Whether the members in that notification have a quorum without most of this server's.
+    has_own_quorum: bool,
 }
 
 /// The maximum number of times that the timeout of a silent connection is doubled.
@@ -490,7 +492,7 @@ impl Links {
                 self.next = Some(self.next.map_or(until, |at| at.min(until)));
             }
             LinkEvent::Opened { .. } => self.on_connected(link, ctx),
-            LinkEvent::Proved { .. } => {}
+            LinkEvent::Proved { .. } | LinkEvent::Refused => {}
             LinkEvent::Closed => {
                 let failed = matches!(self.links.get(&link), Some(Link { kind: LinkState::Dialing(_), .. }));
                 if let Some(sid) = self.forget(link)

@@ -229,7 +229,7 @@ impl Election {
         self.fle.announcement()
     }
 
-    /// Returns whether a LOOKING voter has voted for a server with transactions since the latest election began.
+    /// Returns whether a LOOKING voter has voted for a server with transactions, or lost its own, since the latest election began.
     #[must_use]
     pub fn has_heard_of_transactions(&self) -> bool {
         self.fle.has_heard_of_transactions()
@@ -362,6 +362,11 @@ impl Election {
         self.links.foreigners()
     }
 
+    /// Returns each connected voter that leads or follows in another ensemble, which has a quorum without this one.
+    pub(crate) fn rivals(&self) -> impl Iterator<Item = Sid> {
+        self.links.rivals()
+    }
+
     /// Returns what the election that ended with `decision` has found out about the data of the voters.
     pub(crate) fn census(&self, decision: &Decision) -> Census {
         self.fle.census.concluded(decision.nothing_anywhere, self.has_heard_of_transactions())
@@ -370,11 +375,6 @@ impl Election {
     /// Gives up an accepted connection if `is_wanted` accepts the start of its handshake. Returns those bytes.
     pub(crate) fn release(&mut self, link: LinkId, is_wanted: impl FnOnce(&[u8]) -> bool) -> Option<Vec<u8>> {
         self.links.release(link, is_wanted)
-    }
-
-    /// Returns whether a quorum has taken part in this election, whether or not their votes count.
-    pub(crate) fn hears_quorum(&self) -> bool {
-        self.fle.hears_quorum()
     }
 
     /// Returns a message that explains why no leader can be elected, if empty or damaged voters are the reason.

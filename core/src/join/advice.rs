@@ -134,9 +134,9 @@ impl fmt::Display for Advice {
             ),
             Self::Empty(voters) => write!(
                 f,
-                "no quorum: this server is empty, so it waits for a leader or for all voters ({}). If no voter has \
-                 its data any more, restore a backup, or keep the copy of another server with `quorate members \
-                 resolve --keep ID` or `quorate members force`",
+                "no quorum: this server is empty, so it waits for a leader among the voters ({}). If its volume is \
+                 only missing, restart it with that. If most disks are lost, run `quorate members resolve ZOO.CFG \
+                 --keep ID` on the server with the newest data, or restore a backup",
                 servers(voters)
             ),
             Self::Surplus(sids) => write!(

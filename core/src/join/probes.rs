@@ -3,7 +3,7 @@
 //! A probe starts with an election handshake whose id no server has. It is therefore encrypted and authenticated like
 //! an election connection, and never replaces one.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
@@ -29,6 +29,7 @@ struct Probe {
     target: Option<Sid>,
     received: Vec<u8>,
     until: Millis,
+    is_refused: bool,
 }
 
 /// The open probes of a server, and the results of its own.
@@ -41,6 +42,8 @@ pub(crate) struct Probes {
     timeout_ms: Millis,
     open: BTreeMap<LinkId, Probe>,
     responses: Responses,
+    /// The servers whose machines have refused the latest probe.
+    refused: BTreeSet<Sid>,
 }
 
 /// Returns whether an election connection whose first bytes are `earlier` and then `later` is a probe.
@@ -60,6 +63,7 @@ impl Probes {
             timeout_ms: cfg.timing.tick_ms * cfg.timing.sync_limit,
             open: BTreeMap::new(),
             responses: Responses::new(),
+            refused: BTreeSet::new(),
         }
     }
 
@@ -73,6 +77,14 @@ impl Probes {
 
     pub(crate) const fn responses(&self) -> &Responses {
         &self.responses
+    }
+
+    pub(crate) fn on_refusal(&mut self, link: LinkId) {
+        self.open.entry(link).and_modify(|probe| probe.is_refused = true);
+    }
+
+    pub(crate) fn was_refused(&self, sid: Sid) -> bool {
+        self.refused.contains(&sid)
     }
 
     pub(crate) fn handshake(&self) -> ElectionHandshake {
@@ -89,13 +101,15 @@ impl Probes {
             if probe.until <= now {
                 out.close(*link, CloseReason::timeout("a probe did not complete in time"));
                 self.responses.extend(probe.target.map(|sid| (sid, None)));
+                self.refused.retain(|sid| Some(*sid) != probe.target);
             }
             probe.until > now
         });
         self.responses.retain(|sid, _| targets.contains_key(sid));
         for (sid, address) in targets {
             if self.open.values().all(|probe| probe.target != Some(*sid)) {
-                let probe = Probe { target: Some(*sid), received: Vec::new(), until: now + self.timeout_ms };
+                let probe =
+                    Probe { target: Some(*sid), received: Vec::new(), until: now + self.timeout_ms, is_refused: false };
                 self.open.insert(out.connect(Port::Election, address), probe);
             }
         }
@@ -122,7 +136,7 @@ impl Probes {
     /// Takes over an accepted connection that has turned out to be a probe.
     pub(crate) fn accept(&mut self, link: LinkId, received: Vec<u8>, now: Millis, out: &mut Outbox) {
         if self.open.values().filter(|probe| probe.target.is_none()).count() < MAX_ACCEPTED {
-            self.open.insert(link, Probe { target: None, received, until: now + self.timeout_ms });
+            self.open.insert(link, Probe { target: None, received, until: now + self.timeout_ms, is_refused: false });
         } else {
             out.close(link, CloseReason::Refused("too many probes are incomplete"));
         }
@@ -147,7 +161,7 @@ impl Probes {
                 });
                 return None;
             }
-            LinkEvent::Proved { .. } | LinkEvent::Drained(_) => return None,
+            LinkEvent::Proved { .. } | LinkEvent::Drained(_) | LinkEvent::Refused => return None,
             LinkEvent::Closed => (probe.target, None),
             LinkEvent::Bytes(bytes) => {
                 probe.received.extend_from_slice(bytes);
@@ -164,9 +178,11 @@ impl Probes {
                 (probe.target, report)
             }
         };
-        self.open.remove(&link);
+        let is_refused = self.open.remove(&link).is_some_and(|probe| probe.is_refused);
         let Some(target) = target else { return report };
         self.responses.insert(target, report);
+        self.refused.remove(&target);
+        self.refused.extend(is_refused.then_some(target));
         None
     }
 }

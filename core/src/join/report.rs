@@ -19,6 +19,8 @@ use crate::wire::notification::{Notification, VoterState};
 const MAGIC: i32 = 0x5152_4a31;
 /// Starts the fields that format 2 appends.
 const FORMAT_2: i32 = 2;
+/// Starts those that format 3 appends to them.
+const FORMAT_3: i32 = 3;
 
 /// The latest response of each probed server, or `None` if its latest probe failed. A server is absent until its first
 /// probe has ended.
@@ -40,6 +42,11 @@ pub(crate) struct Report {
     pub(crate) identity: Option<Identity>,
     /// The size with which the server would found an ensemble. It has none if the size is external.
     pub(crate) initial_size: Option<u32>,
+    /// Whether an operator has chosen this server's history, and it has not begun an epoch since.
+    pub(crate) is_kept: bool,
+    /// By how much the server's tree digest has last differed from the one in its log. A digest is a sum, so servers
+    /// with the same tree have the same error, however far each has applied its log.
+    pub(crate) digest_error: Option<u64>,
 }
 
 /// How far a server has come in finding its ensemble.
@@ -49,7 +56,7 @@ pub(crate) enum Stage {
     Loading,
     /// The server has no configuration.
     Unconfigured,
-    /// The server's stored members contradict its list.
+    /// The server stays out: its stored members contradict its list, or one of them leads another ensemble.
     Foreign,
     Configured(Known),
 }
@@ -116,6 +123,9 @@ impl Report {
         body.put_i32(FORMAT_2);
         put_identity(&mut body, self.identity);
         body.put_i32(self.initial_size.unwrap_or(0) as i32);
+        body.put_i32(FORMAT_3);
+        body.put_bool(self.is_kept);
+        body.put_i64(self.digest_error.unwrap_or(0) as i64);
         frame(out, |out| {
             out.extend_from_slice(&body);
             out.put_i32(crc32fast::hash(&body) as i32);
@@ -147,7 +157,11 @@ impl Report {
             Ok(FORMAT_2..) => (read_identity(&mut r)?, u32::try_from(r.i32().ok()?).ok().filter(|size| *size > 0)),
             _ => (None, None),
         };
-        Some(Self { own, settings, is_available, has_history, stage, identity, initial_size })
+        let (is_kept, digest_error) = match r.i32() {
+            Ok(FORMAT_3..) => (r.bool().ok()?, Some(r.i64().ok()? as u64).filter(|error| *error != 0)),
+            _ => (false, None),
+        };
+        Some(Self { own, settings, is_available, has_history, stage, identity, initial_size, is_kept, digest_error })
     }
 
     /// Reads the notification with which an older server without `--join` greets a probe, as during a rolling restart that
@@ -168,6 +182,8 @@ impl Report {
             stage: Stage::Configured(known),
             identity: None,
             initial_size: None,
+            is_kept: false,
+            digest_error: None,
         })
     }
 }

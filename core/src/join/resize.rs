@@ -18,8 +18,6 @@ const STABLE_TICKS: Millis = 2;
 /// The ticks for which a server waits for the other new ones. One change from 1 to 3 voters avoids the ensemble of 2,
 /// which any failure stops.
 const GROUP_TICKS: Millis = 10;
-/// The number of lost disks that never lead to a second founding, if any voter is left.
-const LOST_DISKS: u32 = 2;
 
 /// A learner that has asked the leader to become a voter, or to correct its line.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -62,15 +60,11 @@ pub(crate) enum Founder {
 
 /// Explains why an ensemble of `size` is not safe if its founder has this `initial` size.
 ///
-/// A founder without data knows only its own list and size, and founds an ensemble if that many servers are empty. They
-/// must be more than the ensemble can lose, or the others would continue beside them.
+/// A founder without data knows only its own list and size, and founds an ensemble if that many servers are empty. A
+/// member beyond them could have the only data.
 #[must_use]
 pub fn founds_again(initial: u32, size: u32) -> Option<Advice> {
-    (size > largest_size(initial)).then_some(Advice::FoundsAgain { initial, size })
-}
-
-pub(crate) const fn largest_size(initial: u32) -> u32 {
-    if initial > LOST_DISKS { initial.saturating_mul(2) - 1 } else { initial }
+    (size > initial).then_some(Advice::FoundsAgain { initial, size })
 }
 
 /// Returns whether a restore brings back the znode at `path`. Those below `/zookeeper/config`, such as the size,

@@ -40,6 +40,8 @@ fn empty(id: i64) -> Report {
         stage: Stage::Unconfigured,
         identity: None,
         initial_size: None,
+        is_kept: false,
+        digest_error: None,
     }
 }
 
@@ -192,10 +194,11 @@ fn servers_are_added_together_once_they_have_stayed_in_sync() {
 #[test]
 fn an_ensemble_grows_only_if_its_founder_cannot_found_another() {
     let grows = |founder, voters, size| resized_with(founder, voters, size, &[(2, 0), (3, 0), (4, 0), (5, 0)], true);
-    for (initial, size, is_safe) in [(1, 2, false), (1, 3, false), (2, 2, true), (2, 3, false), (3, 5, true)] {
+    for (initial, size, is_safe) in
+        [(1, 2, false), (1, 3, false), (2, 2, true), (2, 3, false), (3, 5, false), (5, 5, true)]
+    {
         assert_eq!(grows(Founder::InitialSize(initial), &[1], size).is_some(), is_safe, "{initial} to {size}");
     }
-    assert!(resize::founds_again(3, 6).is_some());
     assert_eq!(grows(Founder::Silent, &[1, 2, 3], 5), None);
     assert_eq!(grows(Founder::Silent, &[2], 3), Some(Vec::from([2, 3])), "the founder gets no vote");
     assert_eq!(grows(Founder::Silent, &[1, 2, 3, 4, 5], 3), Some(Vec::from([1, 2, 3])), "shrinking is safe");
@@ -227,7 +230,7 @@ fn a_removal_needs_the_leader_and_a_majority_that_has_stored_it() {
 }
 
 #[test]
-fn both_formats_of_a_report_stay_readable() {
+fn each_format_of_a_report_stays_readable() {
     let encoded = |report: &Report| {
         let mut bytes = Vec::new();
         report.encode(&mut bytes);
@@ -238,7 +241,10 @@ fn both_formats_of_a_report_stay_readable() {
     let sample = include_bytes!("../../tests/vectors/join-report-2");
     let second = Report::decode(&sample[4..]).expect("a report");
     assert_eq!((second.identity.map(|it| it.id.bits()), second.initial_size), (Some(0x0123_4567_89ab_cdef), Some(3)));
-    assert_eq!(encoded(&second), sample);
+    let third = Report { is_kept: true, digest_error: Some(7), ..second };
+    let sample = include_bytes!("../../tests/vectors/join-report-3");
+    assert_eq!(encoded(&third), sample);
+    assert!(Report::decode(&sample[4..]).is_some_and(|it| it.is_kept && it.digest_error == Some(7)));
     for at in 4..sample.len() {
         let mut corrupt = sample.to_vec();
         corrupt[at] ^= 1;

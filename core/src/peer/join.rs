@@ -23,15 +23,13 @@ use crate::join::report::{Known, Report, Stage, checksum};
 use crate::join::resize::{Applicant, Founder, Progress, Resize};
 use crate::join::{FOUNDER, SIZE_NODE, desired, is_desired, leave, resize, start};
 use crate::mutant::plant;
+use crate::peer::consent::Doubt;
 use crate::peer::membership::Fact;
 use crate::peer::{Peer, Shutdown, State};
 use crate::zab::leader::Leader;
 
 /// The longest time in ms between two rounds of probes and decisions. With short ticks it is half a tick.
 const MAX_ROUND_MS: Millis = 500;
-/// The rounds for which a server listens before it starts an ensemble that the servers of another may contest. Each
-/// side probes the other once in a round.
-pub(super) const LISTENING_ROUNDS: i64 = 3;
 
 pub(super) fn round_ms(cfg: &PeerConfig) -> Millis {
     (cfg.timing.tick_ms / 2).clamp(1, MAX_ROUND_MS)
@@ -104,7 +102,12 @@ impl Joining {
         }
     }
 
-    const fn initial_size(&self) -> Option<u32> {
+    /// Returns whether the size comes from outside, and its first read has not ended.
+    pub(super) const fn awaits_size(&self) -> bool {
+        self.initial_size().is_none() && self.size.is_none() && self.size_error.is_none()
+    }
+
+    pub(super) const fn initial_size(&self) -> Option<u32> {
         if let SizeSource::Replicated { initial } = self.options.size { Some(initial) } else { None }
     }
 
@@ -164,29 +167,29 @@ impl Joining {
 impl Peer {
     /// Handles a link event if it belongs to a probe. Returns whether it did.
     pub(super) fn on_probe_link(&mut self, now: Now, link: LinkId, event: &LinkEvent<'_>, out: &mut Outbox) -> bool {
-        let (Some(rivals), Some(election)) = (&mut self.rivals, &mut self.election) else { return false };
+        let (Some(consent), Some(election)) = (&mut self.consent, &mut self.election) else { return false };
         if let LinkEvent::Bytes(bytes) = event
             && let Some(earlier) = election.release(link, |earlier| is_probe(earlier, bytes))
         {
-            rivals.probes.accept(link, earlier, now.mono_ms, out);
-            rivals.next_round.get_or_insert(now.mono_ms + round_ms(&self.replica.cfg));
+            consent.probes.accept(link, earlier, now.mono_ms, out);
+            consent.next_round.get_or_insert(now.mono_ms + round_ms(&self.replica.cfg));
         } else if self.probes_of(link).is_none() {
             return false;
         }
         let own = self.own_report();
         let mut all =
-            self.rivals.iter_mut().map(|it| &mut it.probes).chain(self.joining.iter_mut().map(|it| &mut it.probes));
+            self.consent.iter_mut().map(|it| &mut it.probes).chain(self.joining.iter_mut().map(|it| &mut it.probes));
         if let Some(report) = all.find(|probes| probes.owns(link)).and_then(|it| it.on_link(link, event, &own, out)) {
-            self.note_rival_caller(now, &report, out);
+            self.on_question(now, &report, out);
             self.on_probed(now, report, out);
         }
-        self.review_rivals(now, out);
+        self.review_answers(now, out);
         self.act_on_responses(now, out);
         true
     }
 
     pub(super) fn probes_of(&self, link: LinkId) -> Option<&Probes> {
-        let all = self.rivals.iter().map(|it| &it.probes).chain(self.joining.iter().map(|it| &it.probes));
+        let all = self.consent.iter().map(|it| &it.probes).chain(self.joining.iter().map(|it| &it.probes));
         all.into_iter().find(|probes| probes.owns(link))
     }
 
@@ -195,6 +198,7 @@ impl Peer {
         let stage = match (joining.map(|joining| &joining.members), self.known_members()) {
             _ if self.state.is_recovering() => Stage::Loading,
             (Some(Members::Elsewhere { .. }), _) => Stage::Foreign,
+            _ if self.doubt() == Some(Doubt::Rival) => Stage::Foreign,
             (_, None) => Stage::Unconfigured,
             (_, Some(active)) => Stage::Configured(Known {
                 active: active.clone(),
@@ -217,6 +221,8 @@ impl Peer {
             stage,
             identity: self.identity(),
             initial_size: joining.and_then(Joining::initial_size),
+            is_kept: self.replica.disk.is_kept(),
+            digest_error: self.digest_error(),
         }
     }
 
@@ -256,6 +262,7 @@ impl Peer {
     pub(super) fn on_desired_size(&mut self, now: Now, read: Result<u32, String>, out: &mut Outbox) {
         if let Some(joining) = self.joining.as_mut().filter(|joining| joining.options.size == SizeSource::External) {
             joining.set_size(read.map(Some), out);
+            self.review_answers(now, out);
             self.act_on_responses(now, out);
         }
     }
@@ -291,8 +298,8 @@ impl Peer {
             self.replica.store_active_members(active.text().clone(), out);
             self.brief_election(out);
         }
-        if self.rivals.as_ref().is_some_and(|rivals| rivals.next_round.is_none()) {
-            self.run_rival_round(now, out);
+        if self.consent.as_ref().is_some_and(|consent| consent.next_round.is_none()) {
+            self.run_consent_round(now, out);
         }
         let of_start = self.act_on_responses(now, out);
         let of_resize = self.resize(now, out);
@@ -358,7 +365,8 @@ impl Peer {
             joining.founder_size = Some((link, initial));
         }
         let initial = joining.initial_size().map(|own| joining.founder_size.map_or(own, |(_, initial)| initial));
-        leader.prepare.limit_voters(initial.map(|initial| (FOUNDER, resize::largest_size(initial))));
+        plant!(self.replica.cfg.mutants, EnsembleOutgrowsFounder => let initial = initial.map(|size| 2 * size - 1));
+        leader.prepare.limit_voters(initial.map(|initial| (FOUNDER, initial)));
     }
 
     fn takes_decisions(&self) -> bool {
@@ -422,6 +430,10 @@ impl Peer {
         let size = joining.usable_size()?;
         let founder = joining.founder();
         plant!(self.replica.cfg.mutants, FounderIsForgotten => let founder = Founder::ReadsSize);
+        plant!(self.replica.cfg.mutants, EnsembleOutgrowsFounder => let founder = match founder {
+            Founder::InitialSize(size) => Founder::InitialSize(2 * size - 1),
+            other => other,
+        });
         let ctx = &self.replica.ctx(now, out);
         let progress = Progress {
             now: now.mono_ms,

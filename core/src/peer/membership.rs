@@ -30,10 +30,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::config::{Configuration, Ensemble, PeerConfig};
-use crate::ids::{Epoch, Zxid};
+use crate::ids::{Epoch, Sid, Zxid};
 use crate::lineage::offer::{Deployment, Offer, Source, Verdict, may_replace};
 use crate::mutant::{Mutants, plant};
-use crate::peer::rivals::bypasses;
 use crate::zab::history::History;
 
 /// What this server has stored about proposals.
@@ -95,6 +94,10 @@ pub(super) enum Change {
 pub fn stored_members_warning(cfg: &PeerConfig, stored: &Ensemble) -> Option<String> {
     let lines = cfg.ensemble.as_ref()?;
     let consequence = match Membership::new(cfg, false).judge(Source::Disk, stored)? {
+        Verdict::Ignore if !lines.has_quorums_of(stored) => {
+            "None is in the server lines, which have other voters, so the server will wait. If they are the same \
+             machines under other names, correct the lines. For a copy, run `quorate members resolve`"
+        }
         Verdict::Ignore | Verdict::Wait => {
             "None is in the server lines, so the server will ignore them, and use the data with the servers of its lines. \
              If they are the same machines under other names, correct the lines"
@@ -102,9 +105,9 @@ pub fn stored_members_warning(cfg: &PeerConfig, stored: &Ensemble) -> Option<Str
         Verdict::Relabel if !lines.has_quorums_of(stored) => {
             "The server lines have other voters, so the server will neither vote nor lead. Correct the lines"
         }
-        Verdict::Take if bypasses(cfg.sid, stored, lines) => {
-            "They replace the server lines, and have a quorum without most of them. Unless the servers of those lines \
-             serve as another ensemble, this one will do without them. Check that this is the right volume"
+        Verdict::Take if stored.bypasses(cfg.sid, lines.voters()) => {
+            "They replace the server lines, and have a quorum without most of them. The server will not lead until \
+             most of those answer as empty or removed. Check that this is the right volume, and correct the lines"
         }
         Verdict::Take | Verdict::Relabel => return None,
     };
@@ -120,8 +123,9 @@ pub(super) struct Membership {
     active: Option<Arc<Configuration>>,
     inherited: Option<Arc<Configuration>>,
     deployment: Deployment,
-    /// Whether the data directory has the members of another ensemble, and this server has not served since.
-    has_foreign_disk: bool,
+    /// The members in the data directory, if the server lines name none of them and this server has not served since.
+    foreign: Option<Arc<Configuration>>,
+    me: Sid,
     mutants: Mutants,
 }
 
@@ -133,7 +137,7 @@ impl Membership {
             (true, true) => Deployment::Join,
         };
         let (active, inherited) = (cfg.ensemble.clone(), cfg.proposed.clone());
-        Self { active, inherited, deployment, has_foreign_disk: false, mutants: cfg.mutants }
+        Self { active, inherited, deployment, foreign: None, me: cfg.sid, mutants: cfg.mutants }
     }
 
     fn is_dynamic(&self) -> bool {
@@ -177,7 +181,7 @@ impl Membership {
                 self.commit(source, text, &mut changes);
             }
             Fact::Joined(members) => {
-                self.active = Some(members.clone());
+                (self.active, self.foreign) = (Some(members.clone()), None);
                 changes.push(Change::Activated(members));
             }
             Fact::Recovered => {
@@ -222,19 +226,27 @@ impl Membership {
                     changes.push(Change::Activated(own.clone()));
                 }
             }
-            Fact::Serving => self.has_foreign_disk = false,
+            Fact::Serving => self.foreign = None,
             Fact::Proposed(next) => changes.push(Change::Proposed(next)),
         }
         changes
     }
 
     pub(super) const fn has_foreign_disk(&self) -> bool {
-        self.has_foreign_disk
+        self.foreign.is_some()
+    }
+
+    /// Returns the members in the data directory, if the server lines give a quorum that these lack. The lines may be
+    /// those of a copy, or an outdated template that spells the addresses differently.
+    pub(super) fn contradicted(&self) -> Option<&Arc<Configuration>> {
+        plant!(self.mutants, OutdatedLinesElect => return None);
+        let (own, stored) = self.active.as_ref().zip(self.foreign.as_ref())?;
+        (own.version < stored.version && !own.has_quorums_of(stored)).then_some(stored)
     }
 
     /// See [`Offer::is_own_confirmed`].
     fn is_confirmed(&self) -> bool {
-        self.active.as_ref().is_some_and(|own| own.version > 0) && !self.has_foreign_disk
+        self.active.as_ref().is_some_and(|own| own.version > 0) && self.foreign.is_none()
     }
 
     /// Decides on a list, unless it is no newer than the active one.
@@ -266,10 +278,12 @@ impl Membership {
         let Some(own) = self.active.clone().filter(is_news) else { return };
         let Some(next) = Configuration::read(text) else { return };
         if source == Source::Disk && next.version > 0 {
-            self.has_foreign_disk = !own.shares_a_member_with(&next);
+            self.foreign = (!own.shares_a_member_with(&next)).then(|| next.clone());
         }
         match self.judge(source, &next) {
-            Some(Verdict::Take) => changes.push(Change::Activated(self.active.insert(next).clone())),
+            Some(Verdict::Take) => {
+                changes.push(Change::Activated(self.active.insert(next.without_wildcards(self.me, &own)).clone()));
+            }
             Some(Verdict::Relabel) => {
                 let advice = if own.has_quorums_of(&next) { Vec::new() } else { own.advice(&next) };
                 let own = self.active.insert(own.with_committed(&next, next.text().clone()));

@@ -16,8 +16,8 @@ pub(crate) mod account;
 mod apply;
 mod auth;
 mod backoff;
-mod candidacy;
 mod clients;
+mod consent;
 mod disk;
 mod effects;
 mod failover;
@@ -37,7 +37,6 @@ mod pre_vote;
 mod reaper;
 mod reconfig;
 mod replica;
-pub(crate) mod rivals;
 mod roles;
 mod shutdown;
 mod snapshot;
@@ -64,8 +63,8 @@ use crate::zab::BroadcastStats;
 use crate::zab::leader::{Mode, ProposalSizes};
 pub use account::MemoryAccount;
 use backoff::Backoff;
-use candidacy::Candidacy;
 use clients::Clients;
+use consent::Consent;
 use handover::Handover;
 use join::Joining;
 pub use log_status::LogStatus;
@@ -74,8 +73,6 @@ use membership::Membership;
 pub use membership::stored_members_warning;
 pub use own_syncs::OwnSyncs;
 use replica::Replica;
-use rivals::Rivals;
-pub use rivals::bypasses;
 use shutdown::Shutdown;
 pub use standoff::HistoryStatus;
 use standoff::Standoff;
@@ -114,14 +111,12 @@ pub struct Peer {
     /// The checksum of the address that this server was started with, whatever its members say since.
     listed_address: Option<u32>,
     joining: Option<Box<Joining>>,
-    rivals: Option<Box<Rivals>>,
+    consent: Option<Box<Consent>>,
     election: Option<Election>,
     quorum_auth: Option<QuorumAuth>,
     shutdown: Shutdown,
     backoff: Backoff,
     standoff: Standoff,
-    #[serde(default)]
-    candidacy: Candidacy,
     role_history: RoleHistory,
     /// The timers that this server had as a leader, from the stall that ended that role until it serves again.
     handover: Option<Handover>,
@@ -154,12 +149,11 @@ impl Peer {
             listed_address: own.and_then(Member::address_checksum),
             election: cfg.ensemble.is_some().then(|| Election::new(cfg, &replica.verifier)),
             joining: cfg.join.clone().map(|join| Box::new(Joining::new(cfg, join, now))),
-            rivals: Rivals::new(cfg, cfg.join.as_ref().map(|join| &join.own)).map(Box::new),
+            consent: Consent::new(cfg).map(Box::new),
             quorum_auth: QuorumAuth::new(cfg).filter(|_| cfg.ensemble.is_some()),
             shutdown: Shutdown::No,
             backoff: Backoff::default(),
             standoff: Standoff::default(),
-            candidacy: Candidacy::default(),
             role_history: RoleHistory::default(),
             handover: None,
             next_purge: now.mono_ms + cfg.storage.purge_interval_ms.max(1),
@@ -238,6 +232,9 @@ impl Peer {
     }
 
     fn on_link(&mut self, now: Now, link: LinkId, event: LinkEvent<'_>, out: &mut Outbox) {
+        if matches!(event, LinkEvent::Refused) {
+            return self.consent.iter_mut().for_each(|consent| consent.probes.on_refusal(link));
+        }
         let Self { state, replica, clients, .. } = self;
         if let LinkEvent::Opened { port, remote } = event
             && link.is_accepted()
@@ -256,7 +253,7 @@ impl Peer {
                 LinkEvent::Closed => front.closed(link, ctx),
                 LinkEvent::Drained(n) => front.drained(link, n, ctx),
                 LinkEvent::Proved { scheme, id } => front.proved(link, scheme, id, ctx),
-                LinkEvent::Opened { .. } => {}
+                LinkEvent::Opened { .. } | LinkEvent::Refused => {}
             });
         } else if self.on_probe_link(now, link, &event, out) {
             // A probe begins as an election connection, so this comes first.
@@ -286,9 +283,9 @@ impl Peer {
         self.forward_question(now);
         if self.adopt_announced_configuration(out) {
             self.restart_election(now, out);
-            return;
+        } else if !self.note_rivals(now, out) {
+            self.on_election_result(now, decision, out);
         }
-        self.on_election_result(now, decision, out);
     }
 
     fn on_admin(&mut self, now: Now, command: AdminCommand, out: &mut Outbox) {

@@ -11,14 +11,13 @@ use crate::event::{Action, Event, Health, Outbox, Port};
 use crate::lineage::offer::Source;
 use crate::peer::Peer;
 use crate::peer::membership::{Change, Fact};
-use crate::peer::rivals::bypasses;
 use crate::quorum::Verifier;
 
 impl Peer {
     /// Passes a fact to the membership, and its changes to the copies in the configuration, the quorum rules, the
     /// leader and the election. Nothing else writes those.
     pub(super) fn observe(&mut self, fact: Fact, out: &mut Outbox) {
-        let Self { state, replica, membership, election, joining, rivals, .. } = self;
+        let Self { state, replica, membership, election, joining, consent, .. } = self;
         for change in membership.observe(fact, &replica.log()) {
             match change {
                 Change::Activated(next) => {
@@ -42,7 +41,7 @@ impl Peer {
                         if joining.is_some() {
                             replica.store_active_members(text.clone(), out);
                         }
-                        rivals.iter_mut().for_each(|rivals| rivals.lines = None);
+                        consent.iter_mut().for_each(|consent| consent.lines = None);
                         out.event(Event::MembersInForce { version, text });
                     }
                     // The first version is assigned without a transaction, so take a snapshot to persist it.
@@ -99,7 +98,7 @@ impl Peer {
         let source = source.filter(|_| self.replica.disk.health() == Health::Empty);
         source.zip(self.membership.active()).is_some_and(|(source, own)| {
             let offered = Configuration::read(text.clone());
-            offered.is_some_and(|next| !next.is_voter(source) && bypasses(self.replica.cfg.sid, &next, own))
+            offered.is_some_and(|next| !next.is_voter(source) && next.bypasses(self.replica.cfg.sid, own.voters()))
         })
     }
 }

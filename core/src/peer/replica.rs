@@ -32,9 +32,9 @@ pub(super) struct Replica {
     /// Tree digests are not compared up to this zxid, because a fuzzy snapshot from another implementation may already
     /// contain the effects of later transactions (docs/protocol/storage.md 4).
     pub(super) fuzzy_until: Zxid,
-    /// Whether digests in another charset have been found since the server last began to serve.
+    /// Whether the log has digests that were not compared, and that no snapshot is planned to cover yet.
     #[serde(default)]
-    pub(super) has_other_charset: bool,
+    pub(super) has_unchecked_digests: bool,
     pub(super) memory_warning: MemoryWarning,
     /// A lower bound on the longest request in the log, in bytes, while recovery reads it.
     pub(super) longest_request: usize,
@@ -52,7 +52,7 @@ impl Replica {
             is_snapshot_wanted: false,
             digest_mismatches: 0,
             fuzzy_until: Zxid::ZERO,
-            has_other_charset: false,
+            has_unchecked_digests: false,
             memory_warning: MemoryWarning::None,
             longest_request: 0,
             cfg,

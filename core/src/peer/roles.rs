@@ -2,30 +2,32 @@
 
 use alloc::boxed::Box;
 use alloc::format;
-use alloc::string::ToString;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::config::{Member, MemberKind, PeerConfig};
-use crate::disk::Recovered;
+use crate::disk::{Disk, Recovered, UnloggedMembers};
 use crate::election::{Circumstances, Decision, Election, OwnHistory};
-use crate::event::{Event, Halt, Health, Outbox, Role};
+use crate::event::{Event, Health, Outbox, Role};
 use crate::failover::Fallback;
 use crate::front::{Front, ServeInfo};
 use crate::hash::nth_random;
 use crate::ids::{Epoch, Now, Sid, Zxid};
+use crate::lineage::RESOLVED_EPOCH_GAP;
 use crate::lineage::offer::Source;
 use crate::mutant::plant;
 use crate::peer::backoff::Delay;
-use crate::peer::candidacy::Candidacy;
+use crate::peer::consent::Doubt;
 use crate::peer::handover::Handover;
 use crate::peer::leading::LeaderState;
 use crate::peer::membership::Fact;
 use crate::peer::{Peer, Replica, Shutdown, State};
 use crate::quorum::Census;
 use crate::session::SessionIdGenerator;
+use crate::tree::DataTree;
 use crate::wire::notification::{Vote, VoterState};
 use crate::zab::Listing;
+use crate::zab::history::History;
 use crate::zab::leader::{Leader, Mode, Phase};
 use crate::zab::learner::Learner;
 
@@ -37,12 +39,13 @@ impl Peer {
             self.replica.history.commit_to(recovered.last_logged.max(recovered.committed_hint)));
         self.apply_ready(now, out);
         let Replica { cfg, disk, tree, history, .. } = &mut self.replica;
-        history.recover_provenance(cfg.ensemble.is_none(), tree, disk, out);
+        let start = cfg.ensemble.is_none().then(|| standalone_start(history, tree, disk, now));
+        history.recover_provenance(start, tree, disk, out);
         if let Some(active) = disk.unlogged_members().active.filter(|_| self.joining.is_none()) {
             self.observe(Fact::Committed(Source::Disk, active), out);
         }
         self.recover_joined_members(out);
-        self.compare_with_lines(now, out);
+        self.follow_resolution(now, out);
         if let Some(own) = self.membership.active().filter(|_| self.replica.cfg.features.reconfig) {
             out.event(Event::MembersInForce { version: own.version, text: own.text().clone() });
         }
@@ -56,10 +59,12 @@ impl Peer {
         });
         let newest = SessionIdGenerator::newest(self.replica.cfg.sid, self.replica.tree.sessions());
         self.clients.front.set_id_floor(newest, recovered.ids_from.max(now.wall_ms));
-        if self.is_flushing() || self.awaits_members() || self.has_yielded() {
+        if self.is_flushing() || self.awaits_members() {
             self.state = State::Settling;
-        } else if self.replica.cfg.ensemble.is_none() {
-            self.start_standalone(now, recovered, out);
+        } else if let Some(start) = start {
+            let (listing, ctx) = (self.listing(), &mut self.replica.ctx(now, out));
+            let zab = Leader::standalone(start, listing, ctx);
+            self.state = State::Leading(Box::new(LeaderState::new(zab, ctx)));
         } else if self.backoff.until().is_some()
             && (self.standoff.is_in_conflict() || self.backoff.syncs_keep_failing())
         {
@@ -79,7 +84,7 @@ impl Peer {
         // A vote can name the end of the log only when all writes from the previous role have finished.
         let log_is_idle = !self.replica.disk.is_busy();
         plant!(self.replica.cfg.mutants, ElectionBeforeLogIsQuiet => let log_is_idle = true);
-        let waits = self.backoff.until().is_some() || self.awaits_members() || self.has_yielded();
+        let waits = self.backoff.until().is_some() || self.awaits_members();
         if log_is_idle && !waits && !self.is_flushing() {
             self.start_election(now, out);
         }
@@ -93,6 +98,7 @@ impl Peer {
         self.backoff.clear();
         self.observe(Fact::Voting, out);
         self.brief_election(out);
+        self.begin_doubt(now);
         if self.join_successor(now, out) {
             return;
         }
@@ -101,6 +107,7 @@ impl Peer {
         let circumstances = Circumstances {
             restricted_to: self.replica.awaited_server(),
             damaged_log_end: self.damaged_log_end().filter(|_| !self.must_abstain()),
+            reports_history: self.health() != Health::Damaged,
             avoided_leader: self.standoff.avoided_leader(),
             accepted_epoch: self.replica.disk.accepted_epoch(),
             has_slow_disk,
@@ -121,22 +128,45 @@ impl Peer {
         OwnHistory {
             zxid,
             epoch: self.replica.disk.current_epoch(),
-            damaged: health == Health::Damaged || self.must_abstain() || self.withholds_candidacy(),
+            damaged: health == Health::Damaged || self.must_abstain() || self.doubt().is_some(),
             empty: health == Health::Empty,
         }
     }
 
     /// Returns whether this server must not vote, whatever the state of its disk.
     fn must_abstain(&self) -> bool {
-        self.membership.is_superseded(&self.replica.log()) || self.standoff.withholds_vote() || self.awaits_rivals()
+        self.membership.is_superseded(&self.replica.log())
+            || self.standoff.withholds_vote()
+            || self.doubt().is_some_and(|doubt| !doubt.allows_support())
     }
 
-    /// Returns whether read-only mode is allowed. A tree that conflicts with the ensemble's history, or that an
+    /// Returns the newest epoch and zxid that this server can have acknowledged, if it votes only for a server that has
+    /// as much.
+    #[doc(hidden)]
+    pub fn damaged_log_end(&self) -> Option<(Epoch, Zxid)> {
+        let Replica { disk, history, .. } = &self.replica;
+        let end = self.doubt().is_some_and(Doubt::allows_support).then(|| history.end(disk.current_epoch()));
+        if disk.health() == Health::Damaged { disk.damaged_log_end() } else { end }
+    }
+
+    #[doc(hidden)]
+    pub const fn has_wrong_tree(&self) -> bool {
+        self.replica.history.differs().is_some()
+    }
+
+    /// Returns how far this server trusts its data. A member whose tree fails its digests is damaged too.
+    pub(super) fn health(&self) -> Health {
+        if self.has_wrong_tree() && self.election.is_some() { Health::Damaged } else { self.replica.disk.health() }
+    }
+
+    /// Returns whether read-only mode is allowed. A tree that is damaged, in doubt or in conflict, or that an
     /// operator has set aside, is never served to clients. Nor is the empty tree of a server that joins.
     pub(super) fn may_serve_read_only(&self) -> bool {
         self.replica.cfg.features.read_only_mode
             && !self.standoff.is_in_conflict()
             && self.replica.awaited_server().is_none()
+            && self.doubt().is_none()
+            && self.health() != Health::Damaged
             && (self.joining.is_none() || self.replica.disk.health() != Health::Empty)
     }
 
@@ -162,7 +192,6 @@ impl Peer {
             self.clients.with(&mut self.replica.ctx(now, out), Front::stop_serving);
         }
         self.role_history.last_election_ms = now.mono_ms - since;
-        self.candidacy = Candidacy::default();
         out.event(Event::Elected { leader, took_ms: self.role_history.last_election_ms });
         if leader == self.replica.cfg.sid {
             election.settle(VoterState::Leading, vote);
@@ -193,7 +222,7 @@ impl Peer {
     fn listing(&self) -> Listing {
         Listing {
             address: self.listed_address,
-            bypasses_list: !self.suspects().is_empty(),
+            bypasses_list: !self.bypassed().is_empty(),
             has_foreign_disk: self.membership.has_foreign_disk(),
         }
     }
@@ -212,19 +241,6 @@ impl Peer {
     }
 
     // ----- serving -----------------------------------------------------------------------------------------------
-
-    fn start_standalone(&mut self, now: Now, r: &Recovered, out: &mut Outbox) {
-        if matches!(r.health, Health::Damaged) {
-            let message = "the transaction log or the snapshots are corrupt, and a standalone server has no peer to \
-                 repair them from: restore a backup of version-2, or accept the loss with `quorate members resolve \
-                 ZOO.CFG`";
-            self.halt(Halt::BadData(message.to_string()), out);
-            return;
-        }
-        let (listing, ctx) = (self.listing(), &mut self.replica.ctx(now, out));
-        let zab = Leader::standalone(listing, ctx);
-        self.state = State::Leading(Box::new(LeaderState::new(zab, ctx)));
-    }
 
     /// Applies the initial history and starts serving clients. Called when a leader has established its quorum or a
     /// standalone server is ready.
@@ -279,7 +295,13 @@ impl Peer {
     }
 
     fn begin_serving(&mut self, now: Now, out: &mut Outbox) {
+        if self.membership.has_foreign_disk() {
+            // The next start must not find the members of the other ensemble.
+            self.replica.disk.write_unlogged_members(UnloggedMembers::default(), out);
+            self.replica.is_snapshot_wanted = true;
+        }
         self.observe(Fact::Serving, out);
+        self.consent.iter_mut().for_each(|consent| consent.give());
         let (state, clients, ctx) = (&mut self.state, &mut self.clients, &mut self.replica.ctx(now, out));
         if let Some(mut handover) = self.handover.take() {
             // Clients that have lost their connections are looking for a server, and need a new leader's full timeout.
@@ -304,7 +326,6 @@ impl Peer {
         }
         // A client may have seen the zxid `epoch << 32` on a ZooKeeper leader (docs/protocol/client.md 1.4).
         let min_seen = Zxid::new(state.epoch(), 0).max(ctx.history.applied());
-        let min_seen = if role == Role::Standalone { ctx.history.applied() } else { min_seen };
         let leader_supports = state.learner().is_none_or(Learner::leader_prepares_keeper_writes);
         clients.front.offer_keeper_writes(ctx.cfg.features.keeper_writes && leader_supports);
         clients.serve(ServeInfo { role, min_seen }, state, ctx);
@@ -466,6 +487,15 @@ impl Replica {
             "the in-memory history and the log must end at the same zxid when the server votes"
         );
     }
+}
+
+/// Returns the zxid after which a standalone server proposes. It continues its last epoch, as ZooKeeper does, unless a
+/// restore or an accepted loss has given up zxids that clients may have seen.
+fn standalone_start(history: &History, tree: &DataTree, disk: &Disk, now: Now) -> Zxid {
+    let (last, accepted) = (history.last(), disk.accepted_epoch());
+    let least = history.lineage().least_epoch(tree.digest(), now.wall_ms);
+    let has_lost_zxids = least > last.epoch() || accepted >= last.epoch() + RESOLVED_EPOCH_GAP;
+    if has_lost_zxids { Zxid::new(least.max(accepted), 0) } else { last }
 }
 
 /// Returns the id and address of the observer master to sync from, or `None` to sync from the leader. An observer

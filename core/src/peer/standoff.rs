@@ -6,11 +6,12 @@ mod invariants;
 
 use alloc::collections::BTreeMap;
 use alloc::format;
-use alloc::string::{String, ToString as _};
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use crate::disk::standalone_obstacle;
 use crate::election::{Election, REPAIR_ADVICE};
 use crate::event::{Event, Health, Outbox, Resolution};
 use crate::failover::Fallback;
@@ -20,7 +21,7 @@ use crate::lineage::{Claim, EnsembleId, Evidence, Identity, Lineage};
 use crate::peer::backoff::{Backoff, Delay};
 use crate::peer::{Peer, Replica, Shutdown, State};
 use crate::wire::notification::VoterState;
-use crate::zab::leader::{Leader, UNTRUSTED};
+use crate::zab::leader::{Leader, untrusted};
 use crate::zab::{Conflict, Ctx};
 
 /// The minimum interval between two log messages about a conflict, in ms.
@@ -132,7 +133,7 @@ impl Standoff {
             self.abstains_until = Some(ctx.now.mono_ms + self.next_delay(ctx.cfg.timing.tick_ms));
         }
         if leader.waits_for_trusted_disks(ctx.verifier) {
-            self.suspicion = Some((UNTRUSTED.to_string(), ctx.now.mono_ms));
+            self.suspicion = Some((untrusted(ctx.cfg.sid), ctx.now.mono_ms));
         }
     }
 
@@ -157,6 +158,9 @@ pub struct HistoryStatus {
     pub last_write_ms: Option<Millis>,
     /// The server whose history this server is waiting for after an earlier `quorate members resolve`.
     pub awaits: Option<Sid>,
+    /// Whether the server does not lead, because its members or its tree may be wrong.
+    #[serde(default)]
+    pub is_in_doubt: bool,
 }
 
 fn describe(conflict: &Conflict) -> String {
@@ -188,37 +192,28 @@ fn describe(conflict: &Conflict) -> String {
 impl Peer {
     /// Carries out the decision that an operator made with `quorate members resolve`.
     pub(super) fn resolve(&mut self, now: Now, resolution: Resolution, out: &mut Outbox) {
-        let is_busy = self.shutdown >= Shutdown::Transferring || self.state.is_recovering();
-        if is_busy || self.replica.cfg.ensemble.is_none() {
-            out.event(Event::Warning(
-                "members resolve is ignored: this server is standalone, starting or stopping".into(),
-            ));
-            return;
+        let awaits_files = self.replica.cfg.ensemble.is_none() && self.replica.disk.damage().is_some();
+        let is_busy = self.shutdown >= Shutdown::Transferring || (self.state.is_recovering() && !awaits_files);
+        if is_busy || (self.replica.cfg.ensemble.is_none() && !(awaits_files && resolution == Resolution::Keep)) {
+            let text = "members resolve is ignored: this server is starting or stopping, or is standalone and intact";
+            return out.event(Event::Warning(text.into()));
         }
         out.event(Event::Warning(match resolution {
-            Resolution::Keep => "members resolve: the ensemble continues with this server's history".into(),
+            Resolution::Keep => "members resolve: continuing with this server's history".into(),
             Resolution::Follow { server, .. } => format!("members resolve: taking the history of server {server}"),
         }));
         self.standoff.end();
         self.backoff.clear();
         if resolution == Resolution::Keep {
-            self.replica.history.is_right();
-            self.forget_rivals(out);
-        }
-        if resolution == Resolution::Keep
-            && !self.take_over(out)
-            && self.replica.disk.health() == Health::Intact
-            && self.replica.awaited_server().is_none()
-        {
-            match self.state {
-                State::Looking { .. } => self.restart_election(now, out),
-                State::Settling => self.start_election_when_idle(now, out),
-                _ => {}
+            if self.serves_with_leader() {
+                return;
             }
-            return;
+            self.take_over(out);
         }
         self.replica.disk.resolve(resolution, out);
-        self.withdraw(now, out);
+        if !awaits_files {
+            self.withdraw(now, out);
+        }
         if !self.state.is_recovering() {
             self.reload(out);
         }
@@ -240,23 +235,24 @@ impl Peer {
         if let Some(conflict) = &self.standoff.conflict {
             return Some(describe(conflict));
         }
-        if self.has_yielded() {
-            return self.rival_obstacle();
-        }
         match &self.state {
+            State::Recovering if self.election.is_none() => return self.replica.disk.damage().map(standalone_obstacle),
             State::Leading(p) if p.zab.waits_for_trusted_disks(&self.replica.verifier) => {
-                return Some(UNTRUSTED.to_string());
+                return Some(untrusted(self.replica.cfg.sid));
             }
-            State::Looking { .. } if self.awaits_rivals() => return None,
             State::Looking { .. } | State::Settling => {}
             State::Leading(_) | State::Following(_) if !self.serving() => {}
             _ => return None,
+        }
+        if let Some(text) = self.doubt_obstacle() {
+            return Some(text);
         }
         let is_recent = |(_, at): &&(String, Millis)| now.mono_ms - at < REPORT_TICKS * self.replica.cfg.timing.tick_ms;
         let suspicion = self.standoff.suspicion.as_ref().filter(is_recent).map(|(text, _)| text.clone());
         let election = || self.election.as_ref().filter(|e| e.looking()).and_then(Election::stall_reason);
         let membership = || if self.joining.is_some() { self.join_obstacle() } else { self.foreign_obstacle(now) };
-        suspicion.or_else(membership).or_else(election).or_else(|| self.replica.own_obstacle())
+        let cause = suspicion.or_else(membership).or_else(election).or_else(|| self.replica.own_obstacle())?;
+        Some(self.replica.disk.damage().map(|what| format!("{cause}. The damage here: {what}")).unwrap_or(cause))
     }
 
     /// Names the servers that have a leader in another ensemble, once this server's election has stalled.
@@ -282,7 +278,7 @@ impl Peer {
         let has_joined =
             |sid: Sid| matches!(&self.state, State::Leading(p) if p.zab.handlers.values().any(|h| h.sid == Some(sid)));
         let learners = self.standoff.learners.iter().filter(|(sid, seen)| is_recent(**seen) && !has_joined(**sid));
-        let own = (self.standoff.is_in_conflict() || self.is_outsider() || self.has_yielded())
+        let own = (self.standoff.is_in_conflict() || self.is_outsider() || self.meets_another_ensemble())
             .then_some(self.replica.cfg.sid);
         learners.map(|(sid, _)| *sid).chain(own).collect()
     }
@@ -291,12 +287,13 @@ impl Peer {
     #[must_use]
     pub fn history_status(&self) -> HistoryStatus {
         HistoryStatus {
-            health: self.replica.disk.health(),
+            health: self.health(),
             current_epoch: self.replica.disk.current_epoch(),
             claim: self.replica.history.claim(),
             lineage: self.replica.history.lineage().clone(),
             last_write_ms: self.replica.history.last_write_ms(),
             awaits: self.replica.awaited_server(),
+            is_in_doubt: self.doubt().is_some(),
         }
     }
 
@@ -327,7 +324,9 @@ impl Replica {
             (None, Health::Doubtful) => "this server's data is doubtful, so it waits for a leader or all voters".into(),
             (None, Health::Intact | Health::Empty) => return None,
         };
-        let repair = if self.disk.health() == Health::Damaged { format!(" {REPAIR_ADVICE}.") } else { String::new() };
-        Some(format!("{state}. If no leader is elected, start all voters or run `quorate members resolve`.{repair}"))
+        let repair = if self.disk.health() == Health::Damaged { format!(". {REPAIR_ADVICE}") } else { String::new() };
+        Some(format!(
+            "{state}. If no leader is elected, start all voters with their own files, or run `quorate members resolve`{repair}"
+        ))
     }
 }

@@ -43,9 +43,8 @@ timers! {
     QuorumAuth,
     Election,
     Abstention,
-    Candidacy,
     Join,
-    Rivals,
+    Consent,
     ObserverMaster,
     Leader,
     Sessions,
@@ -79,9 +78,8 @@ impl Timer {
             Self::QuorumAuth => peer.quorum_auth.as_ref().and_then(QuorumAuth::next_deadline),
             Self::Election => peer.election.as_ref().and_then(Election::next_deadline),
             Self::Abstention => peer.standoff.abstains_until,
-            Self::Candidacy => peer.candidacy_deadline(),
             Self::Join => peer.joining.as_ref().map(|joining| joining.next_round),
-            Self::Rivals => peer.rivals.as_ref().and_then(|rivals| rivals.next_round),
+            Self::Consent => peer.consent.as_ref().and_then(|consent| consent.next_round),
             Self::ObserverMaster => state.learner().and_then(Learner::observers_deadline),
             Self::Leader => state.elected_leader().map(|zab| zab.next_deadline()),
             Self::Sessions => {
@@ -131,9 +129,8 @@ impl Timer {
                     peer.restart_election(now, out);
                 }
             }
-            (Self::Candidacy, _) => peer.review_candidacy(now, out),
             (Self::Join, _) => peer.run_join_round(now, out),
-            (Self::Rivals, _) => peer.run_rival_round(now, out),
+            (Self::Consent, _) => peer.run_consent_round(now, out),
             (Self::ObserverMaster, State::Following(learner)) => learner.tick_observers(&mut replica.ctx(now, out)),
             (Self::Leader, State::Leading(leader)) => leader.zab.tick(&mut replica.ctx(now, out)),
             (Self::Sessions, State::Leading(leader)) => leader.expire_sessions(clients, &mut replica.ctx(now, out)),

@@ -1,17 +1,13 @@
 //! When a voter without data counts.
 //!
 //! Such a voter is either new, or has lost a disk on which it acknowledged transactions and epochs. It cannot tell
-//! which. So it counts only while nothing suggests that the ensemble has had data, or when every voter takes part, so
-//! that no absent one can have more. The election and the leader's discovery phase both ask a [`Census`].
+//! which. So it counts only while nothing suggests that the ensemble has had data, or when every voter takes part and
+//! every quorum has one that still knows its history. The election and the leader's discovery phase both ask a [`Census`].
 
 use serde::{Deserialize, Serialize};
 
 use crate::event::Health;
 use crate::ids::{Epoch, Zxid};
-
-/// The number of epochs that a leader skips if the voters may have forgotten the newest one. It is more than a voter
-/// misses in practice, and far less than the gap by which `quorate members force` is recognised.
-const FORGOTTEN_EPOCHS: Epoch = 256;
 
 /// What a server knows about the beginning of its ensemble.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -33,6 +29,14 @@ pub(crate) struct LeaderData {
     pub(crate) epoch: Epoch,
     /// Its last zxid.
     pub(crate) zxid: Zxid,
+    /// Whether that transaction is an ensemble's, and not that of a standalone server or a restore.
+    pub(crate) was_shared: bool,
+}
+
+/// Returns whether a history, given by its current epoch and last zxid, has all of a damaged log with this `end`. Epochs
+/// without a transaction add nothing to it.
+pub(crate) fn reaches(history: (Epoch, Zxid), end: (Epoch, Zxid)) -> bool {
+    history >= end || history.1 == end.1
 }
 
 /// What a server has found out about the data of the voters.
@@ -102,13 +106,9 @@ impl Census {
         may_be_first && leader.zxid <= Zxid::ZERO && self.counts_leader(leader)
     }
 
-    /// Returns the number of epochs that the leader must skip. `is_remembered` is whether a quorum has reported
-    /// accepted epochs that it cannot have lost. Otherwise only lost disks may have known the newest one.
-    ///
-    /// With server lines, the epochs stay those that ZooKeeper would choose.
-    pub(crate) fn epochs_to_skip(&self, leader: LeaderData, is_remembered: bool) -> Epoch {
-        let may_repeat = !is_remembered && leader.epoch > 0 && self.founding != Founding::Unknown;
-        if may_repeat { FORGOTTEN_EPOCHS } else { 0 }
+    /// Returns whether voters that are empty now may have acknowledged writes which the leader lacks.
+    pub(crate) fn may_lack_writes(&self, leader: LeaderData) -> bool {
+        leader.was_shared || self.founding == Founding::Complete
     }
 }
 
@@ -149,7 +149,7 @@ mod tests {
                 }
                 let is_blank = !voters.contains(&Voter::Down) && !voters.contains(&Voter::Full);
                 let census = census.concluded(is_blank, voters[1..].contains(&Voter::Full));
-                check(founding, &voters, census, LeaderData { health, epoch, zxid });
+                check(founding, &voters, census, LeaderData { health, epoch, zxid, was_shared: zxid > Zxid::ZERO });
             }
         }
     }
@@ -182,12 +182,10 @@ mod tests {
     }
 
     #[test]
-    fn an_ensemble_that_has_had_a_leader_repeats_neither_its_beginning_nor_an_epoch() {
+    fn an_ensemble_that_has_had_a_leader_does_not_begin_again() {
         each_election(|founding, voters, census, leader| {
-            assert_eq!(census.epochs_to_skip(leader, true), 0, "{founding:?} {voters:?}");
             if founding == Founding::Complete {
-                assert!(!census.lets_history_begin(), "{voters:?}");
-                assert!(voters[0] == Voter::Empty || census.epochs_to_skip(leader, false) > 0, "{voters:?}");
+                assert!(!census.lets_history_begin() && census.may_lack_writes(leader), "{voters:?}");
             }
         });
     }

@@ -63,7 +63,8 @@ impl Tally {
     /// existing leader: joining commits nothing, and a reconfiguration that only this server has logged must not lock
     /// it out forever.
     #[must_use]
-    pub(crate) fn is_quorum_of_either(&self, verifier: &Verifier) -> bool {
+    #[doc(hidden)]
+    pub fn is_quorum_of_either(&self, verifier: &Verifier) -> bool {
         let of = |one: &Verifier| self.under(verifier, one).is_quorum(one);
         verifier.joint().map_or_else(|| self.is_quorum(verifier), |both| both.iter().any(of))
     }

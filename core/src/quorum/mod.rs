@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use crate::config::Ensemble;
 use crate::ids::Sid;
 use crate::mutant::{Mutants, plant};
-pub(crate) use census::{Census, Founding, LeaderData};
+pub(crate) use census::{Census, Founding, LeaderData, reaches};
 
 /// Decides which sets of servers are a quorum of one configuration.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -139,7 +139,8 @@ impl Tally {
     }
 
     /// Returns the tally of the voters that `count`.
-    pub(crate) fn of(verifier: &Verifier, count: impl Fn(Sid) -> bool) -> Self {
+    #[doc(hidden)]
+    pub fn of(verifier: &Verifier, count: impl Fn(Sid) -> bool) -> Self {
         let mut tally = Self::new();
         verifier.voters().iter().filter(|sid| count(**sid)).for_each(|sid| _ = tally.add(verifier, *sid));
         tally

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cache::Cache;
 use crate::config::Ensemble;
-use crate::ids::{Millis, Zxid};
+use crate::ids::{Epoch, Millis, Zxid};
 use crate::jute::Reader;
 use crate::lineage::{Claim, Lineage, Provenance};
 use crate::tree::DataTree;
@@ -62,8 +62,8 @@ pub struct History {
     applied: Zxid,
     /// The first transaction after which the tree digest did not match. Only replacing the tree repairs a mismatch.
     differs: Option<Zxid>,
-    /// Whether this server has already stepped down as leader because of the digest mismatch.
-    yielded: bool,
+    /// The tree digest minus the logged one, at the latest mismatch since the tree was loaded.
+    digest_error: Option<u64>,
     lineage: Lineage,
     provenance: Provenance,
     /// The claim of the last learner whose history was found to have forked from this one.
@@ -106,7 +106,7 @@ impl History {
             committed: Zxid::ZERO,
             applied: Zxid::ZERO,
             differs: None,
-            yielded: false,
+            digest_error: None,
             lineage: Lineage::default(),
             provenance: Provenance::default(),
             disputed: Claim::default(),
@@ -127,7 +127,7 @@ impl History {
         self.applied = applied;
         self.lineage = Lineage::starting_at(applied);
         self.tentative_to = applied;
-        self.is_right();
+        (self.differs, self.digest_error) = (None, None);
     }
 
     /// Records that the snapshot that was just loaded holds committed state with this lineage.
@@ -167,18 +167,22 @@ impl History {
     pub const fn differs(&self) -> Option<Zxid> {
         self.differs
     }
-    /// Records a tree digest mismatch after transaction `zxid`.
-    pub(crate) fn found_different(&mut self, zxid: Zxid) {
-        self.differs.get_or_insert(zxid);
+    pub(crate) const fn digest_error(&self) -> Option<u64> {
+        self.digest_error
     }
-    /// Records that this server steps down because of a digest mismatch. Returns whether it had already done so.
-    pub(crate) fn has_yielded(&mut self) -> bool {
-        core::mem::replace(&mut self.yielded, true)
+    /// Records that the tree digest after transaction `zxid` exceeds the logged one by `error`.
+    pub(crate) fn found_different(&mut self, zxid: Zxid, error: u64) {
+        self.differs.get_or_insert(zxid);
+        self.digest_error = Some(error);
     }
     /// Clears the digest mismatch: the current tree counts as correct from now on.
     pub fn is_right(&mut self) {
         self.differs = None;
-        self.yielded = false;
+    }
+
+    /// Returns the newest epoch and zxid that a server with this history and `current` epoch can have acknowledged.
+    pub(crate) fn end(&self, current: Epoch) -> (Epoch, Zxid) {
+        (current.max(self.last().epoch()), self.last())
     }
 
     /// Returns the last zxid of the history, whether applied or not.

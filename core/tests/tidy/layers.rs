@@ -150,7 +150,10 @@ const MODULES: &[(&str, Layers)] = &[
     ),
     ("server/recording", &["codec images", "old_headers", "format", "digest read", "writer", "parts samples"]),
     ("server/metrics", &["names window", "own", "exposition"]),
-    ("server/daemon", &["audit kerberos member_files memory visibility", "status", "events", "host", "http notify"]),
+    (
+        "server/daemon",
+        &["audit kerberos member_files memory visibility", "status", "events", "host", "http notify", "resolution"],
+    ),
     (
         "server/console",
         &[

@@ -6,30 +6,13 @@ use std::path::PathBuf;
 
 use tracing::warn;
 
-use super::stamp::{self, Stamper};
 use super::{DataDirs, make_dir};
 
 /// An exclusive lock on a data directory. Dropping the value releases the lock.
 #[derive(Debug)]
 #[must_use = "another server may use the directory as soon as this is dropped"]
 pub struct DirLock {
-    /// It is dropped first, so that its last write happens under the lock.
-    stamper: Option<Stamper>,
     pub(super) file: File,
-}
-
-impl DirLock {
-    /// Tells recovery if `version-2` in these directories is a restored copy, and keeps the stamps that show that up to
-    /// date until the lock is dropped. Without this, a restore of `version-2` alone counts as damage.
-    ///
-    /// # Errors
-    ///
-    /// Fails if a directory cannot be written, or if no thread can be started. The lock is held regardless.
-    pub fn track_restores(&mut self, dirs: &DataDirs) -> io::Result<()> {
-        stamp::compare(dirs)?;
-        self.stamper = Some(Stamper::start(dirs.clone())?);
-        Ok(())
-    }
 }
 
 impl DataDirs {
@@ -63,6 +46,6 @@ impl DataDirs {
                 warn!("cannot lock {base_dir} ({e}): make sure that only one server uses this directory")
             }
         }
-        Ok(DirLock { stamper: None, file: lock })
+        Ok(DirLock { file: lock })
     }
 }

@@ -10,7 +10,6 @@ mod files;
 mod kept;
 mod ownership;
 mod snapshots;
-mod stamp;
 
 use std::fs;
 use std::io;

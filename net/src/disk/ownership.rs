@@ -87,7 +87,7 @@ fn add(files: &mut Vec<File>, file: File) {
     files.push(file);
 }
 
-pub(super) fn is_history(name: &OsStr) -> bool {
+fn is_history(name: &OsStr) -> bool {
     ["log.", "snapshot."].iter().any(|prefix| name.as_encoded_bytes().starts_with(prefix.as_bytes()))
 }
 

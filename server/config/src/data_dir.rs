@@ -56,12 +56,14 @@ pub fn prepare(config: &ServerConfig) -> Result<DirLock, ConfigError> {
     if let Some(what) = unfinished_restore(&config.data_dir) {
         return Err(data_dir_error("dataDir", what));
     }
-    let mut claim = lock(&config.data_dir).map_err(|what| data_dir_error("dataDir", what))?;
-    if let Err(e) = claim.track_restores(&DataDirs { log, ..DataDirs::under(&config.data_dir) }) {
-        let side = config.data_dir.join(SIDE_DIR);
-        tracing::warn!("{}: cannot record whether version-2 was replaced: {e}", side.display());
-    }
-    Ok(claim)
+    lock(&config.data_dir).map_err(|what| data_dir_error("dataDir", what))
+}
+
+/// Returns whether a server runs on this data directory.
+#[must_use]
+pub fn is_in_use(data_dir: &Path) -> bool {
+    data_dir.join(SIDE_DIR).exists()
+        && DataDirs::under(data_dir).claim().is_err_and(|e| e.kind() == io::ErrorKind::ResourceBusy)
 }
 
 /// Locks the data directory. Two servers that shared it would overwrite each other's acknowledged data.

@@ -4,7 +4,8 @@ use std::io;
 use std::path::PathBuf;
 
 use quorate_core::config::{Ensemble, PeerConfig};
-use quorate_core::disk::{MEMBERS_FILE, stored_members, with_forced_members};
+use quorate_core::disk::{MEMBERS_FILE, resolution_file, stored_members, with_forced_members};
+use quorate_core::event::Resolution;
 use quorate_support::input::{self, Limit};
 
 use crate::data_dir::SIDE_DIR;
@@ -14,6 +15,18 @@ use crate::{ServerConfig, dynamic};
 #[must_use]
 pub fn members_file(config: &ServerConfig) -> PathBuf {
     config.data_dir.join(SIDE_DIR).join(MEMBERS_FILE)
+}
+
+/// Returns the path at which a running server looks for the decision of `quorate members resolve`.
+#[must_use]
+pub fn resolution_request(config: &ServerConfig) -> PathBuf {
+    config.data_dir.join(SIDE_DIR).join("resolution.request")
+}
+
+/// Stores a decision that a stopped server carries out at its next start.
+pub fn resolve(config: &ServerConfig, resolution: Resolution) -> io::Result<()> {
+    let (name, content) = resolution_file(resolution);
+    dynamic::replace(&config.data_dir.join(SIDE_DIR).join(name), &content)
 }
 
 fn read(config: &ServerConfig) -> io::Result<Vec<u8>> {
@@ -34,9 +47,10 @@ pub fn members_of_any_run(config: &ServerConfig) -> io::Result<Option<Ensemble>>
     Ok(stored_members(&read(config)?))
 }
 
-/// Replaces the stored members of a stopped server.
+/// Replaces the stored members of a stopped server, which then does not wait for the rest of its list.
 pub fn force(config: &ServerConfig, members: &Ensemble) -> io::Result<()> {
-    dynamic::replace(&members_file(config), &with_forced_members(&read(config)?, members))
+    dynamic::replace(&members_file(config), &with_forced_members(&read(config)?, members))?;
+    resolve(config, Resolution::Keep)
 }
 
 /// Writes `quorate/members.cfg`: the lines that take the place of `quorate.join` in a `zoo.cfg`.

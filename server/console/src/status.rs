@@ -95,6 +95,8 @@ pub(super) fn local_status(shared: &Shared) -> ApiResult<ServerStatus> {
                 (view.health != Health::Intact && view.role != Role::Recovering)
                     .then(|| format!("{:?}", view.health).to_lowercase())
             },
+            waiting_for: source.obstacle(),
+            awaited_after_restart: peer.awaited_after_restart(),
             now: source.now.wall_ms,
             memory: MemoryUsage {
                 used_bytes: None,

@@ -25,6 +25,7 @@ use crate::events::EventLog;
 use crate::kerberos::queue::GssapiQueue;
 use crate::member_files::MemberFiles;
 use crate::metrics::{Basic, Counter, Metrics, Windows};
+use crate::resolution::name_file_in;
 use crate::status::StatusProvider as _;
 use crate::status::four_letter;
 use crate::status::history::History;
@@ -281,7 +282,8 @@ impl ServerHost {
 impl Host<Recorded> for ServerHost {
     fn event(&mut self, now: Now, event: &Event) {
         self.metrics.observe(event);
-        self.log.write(now.mono_ms, event);
+        let named = name_file_in(event, &self.config);
+        self.log.write(now.mono_ms, named.as_ref().unwrap_or(event));
         self.history.observe(now, event);
         self.record_unavailable_time(now, event);
         self.record_startup_and_sync_time(now, event);

@@ -11,6 +11,7 @@ pub mod kerberos;
 pub mod member_files;
 pub mod memory;
 pub mod notify;
+pub mod resolution;
 pub mod status;
 pub mod visibility;
 

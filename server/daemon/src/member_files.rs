@@ -10,7 +10,6 @@ use quorate_config::stored::ServerLines;
 use quorate_core::Ensemble;
 use quorate_core::event::Event;
 use quorate_core::ids::Epoch;
-use quorate_core::peer::bypasses;
 use tracing::warn;
 
 /// A membership event that the writer thread must record in the files.
@@ -54,10 +53,10 @@ impl MemberFiles {
         let (sid, lines, mut recovered) = (config.peer.sid, members.clone(), None);
         Self::start(move |update| {
             let written = match update {
-                // The next start must look for the missing servers again (docs/membership.md#two-ensembles).
+                // The next start must ask the missing servers again (docs/recovery.md#when-a-server-waits).
                 MembershipEvent::Active(version, text)
                     if *recovered.get_or_insert(version) == version
-                        && Ensemble::read(&text).is_some_and(|active| bypasses(sid, &active, &lines)) =>
+                        && Ensemble::read(&text).is_some_and(|active| active.bypasses(sid, lines.voters())) =>
                 {
                     Ok(())
                 }

@@ -148,10 +148,13 @@ impl Readiness {
         self.service_manager.0.as_ref()?;
         let readiness = self.clone();
         Some(Box::new(move |event| {
-            if let Event::RoleChanged { role, .. } = event
-                && *role != Role::Recovering
-            {
-                readiness.update(|start| start.role = Some(*role));
+            match event {
+                Event::RoleChanged { role, .. } if *role != Role::Recovering => {
+                    readiness.update(|start| start.role = Some(*role));
+                }
+                // A damaged standalone server waits for its files, and must not be killed for a slow start.
+                Event::Error(_) => readiness.update(|start| _ = start.role.get_or_insert(Role::Recovering)),
+                _ => {}
             }
         }))
     }

@@ -45,7 +45,7 @@ impl DryRun {
         Ok(next)
     }
 
-    /// Completes an operation, and returns the resulting events. Fails if the server would exit.
+    /// Completes an operation, and returns the resulting events. Fails if the server would exit or wait.
     pub(crate) fn complete(
         &mut self,
         ticket: DiskOpId,
@@ -54,7 +54,7 @@ impl DryRun {
         let mut events = Vec::new();
         self.disk.on_disk(Now::default(), ticket, reply, &mut Discard, &mut self.outbox, &mut events);
         for event in &events {
-            if let DiskEvent::Fatal(Halt::BadData(why) | Halt::Disk(why)) = event {
+            if let DiskEvent::Fatal(Halt::BadData(why) | Halt::Disk(why)) | DiskEvent::Error(why) = event {
                 return Err(why.clone());
             }
         }

@@ -66,7 +66,7 @@ pub(super) fn run(options: &Import) -> crate::Result<bool> {
         }
     };
     let zxid = snapshot.tree.last_zxid();
-    let mut state = InitialState::new(snapshot.tree, new_epoch(zxid.epoch(), options.epoch, &options.data_dir)?);
+    let mut state = InitialState::new(snapshot.tree, new_epoch(zxid.epoch(), options.epoch)?);
     let (file, bytes) = state.write_to(target)?;
     let report = Report {
         file: text::path(&file.to_string_lossy()),

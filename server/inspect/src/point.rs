@@ -74,7 +74,7 @@ pub fn state_at(path: &Path, log_dir: Option<&Path>, point: Point) -> Result<Sta
     let position =
         if replayed.time.is_some() { Position { zxid, time: replayed.time } } else { search.position(zxid)? };
     let epochs = [Some(path), log_dir].into_iter().flatten().filter_map(|dir| restore::highest_epoch_below(dir, 1));
-    let newest_epoch = epochs.map(|(epoch, _)| epoch).fold(zxid.epoch(), Epoch::max);
+    let newest_epoch = epochs.fold(zxid.epoch(), Epoch::max);
     Ok(State { has_zxid: replayed.has_zxid(), tree: replayed.tree, position, newest_epoch })
 }
 

@@ -27,9 +27,10 @@ use crate::replay;
 use crate::target;
 pub use crate::target::{Target, check_empty, is_unfinished};
 
-/// How many elections the old ensemble may have held since the backup. Zxids stay below 2^53, which JSON readers keep
-/// exact, for 31 restores in a row.
+/// How many elections the old ensemble may have held since the backup.
 const EPOCH_JUMP: Epoch = 0x1_0000;
+/// No ensemble reaches this epoch but by the clock.
+const CLOCK_EPOCHS_FROM: Epoch = 1 << 24;
 
 /// The tree of a backup as a new ensemble starts from it: without sessions, ephemeral znodes and members.
 #[derive(Debug)]
@@ -96,39 +97,32 @@ impl InitialState {
 pub const ZXID_UNKNOWN: &str =
     "cannot determine the snapshot's zxid: the file does not record it; rename the file to snapshot.ZXID";
 
-/// Chooses the epoch of the restored snapshot, which must exceed every epoch that a client can have seen. `backup` is
-/// the highest epoch in the backup.
-pub fn new_epoch(backup: Epoch, chosen: Option<Epoch>, data_dir: &Path) -> Result<Epoch> {
-    let epoch = chosen.unwrap_or(backup.max(0) + EPOCH_JUMP);
+/// Chooses the epoch of the restored snapshot. `backup` is the highest epoch in the backup.
+///
+/// The first leader goes on to an epoch from the clock, so this one matters only to ZooKeeper and to a wrong clock. A
+/// backup that has such an epoch gets no gap, which would put it ahead of the clock.
+pub fn new_epoch(backup: Epoch, chosen: Option<Epoch>) -> Result<Epoch> {
+    let epoch = chosen.unwrap_or(backup.max(0) + if backup < CLOCK_EPOCHS_FROM { EPOCH_JUMP } else { 1 });
     if epoch > EPOCH_MAX {
-        return Err(format!("the backup's epoch {backup} is too high to add {EPOCH_JUMP}; choose one with --epoch"));
+        return Err(format!("the epoch {epoch} is too high; the highest is {EPOCH_MAX}"));
     }
     if epoch <= backup {
         return Err(format!("--epoch {epoch} must be above the backup's epoch, which is {backup}"));
     }
-    match highest_epoch_below(data_dir, 2) {
-        Some((seen, file)) if seen >= epoch => Err(format!(
-            "{} shows that the old ensemble reached epoch {seen}, and a server at epoch {epoch} would refuse its \
-             clients; pass --epoch {} on every member",
-            text::path(&file.to_string_lossy()),
-            (seen / EPOCH_JUMP + 1) * EPOCH_JUMP
-        )),
-        _ => Ok(epoch),
-    }
+    Ok(epoch)
 }
 
-/// Returns the highest epoch in old server files that were moved to subdirectories, up to `depth` levels down, and the
-/// file that shows it. This only catches a mistake, so unreadable entries such as `lost+found` are skipped.
-pub(super) fn highest_epoch_below(dir: &Path, depth: usize) -> Option<(Epoch, PathBuf)> {
+/// Returns the highest epoch in a server's files, up to `depth` levels down. Unreadable entries such as `lost+found` are
+/// skipped.
+pub(super) fn highest_epoch_below(dir: &Path, depth: usize) -> Option<Epoch> {
     let epoch_of = |path: PathBuf| {
         if path.is_dir() {
             return highest_epoch_below(&path, depth.checked_sub(1)?);
         }
-        let epoch = match path.file_name()?.to_str()? {
+        Some(match path.file_name()?.to_str()? {
             "currentEpoch" => input::read_text(&path, Limit::VALUE).ok()?.trim().parse::<i32>().ok()?.into(),
             name => log_zxid(name).or(snapshot_zxid(name))?.epoch(),
-        };
-        Some((epoch, path))
+        })
     };
     fs::read_dir(dir).ok()?.flatten().filter_map(|entry| epoch_of(entry.path())).max()
 }

@@ -152,6 +152,7 @@ pub(crate) fn put_call(out: &mut Vec<u8>, now: Now, call: &Call<'_>, last: &mut 
             LinkEvent::Opened { .. } => 4,
             LinkEvent::Bytes(_) => 5,
             LinkEvent::Closed => 6,
+            LinkEvent::Refused => 15,
             LinkEvent::Drained(_) => 7,
             LinkEvent::Proved { .. } => 13,
         },
@@ -179,7 +180,7 @@ pub(crate) fn put_call(out: &mut Vec<u8>, now: Now, call: &Call<'_>, last: &mut 
                     put_bytes(out, scheme.as_bytes());
                     put_bytes(out, id.as_bytes());
                 }
-                LinkEvent::Closed => {}
+                LinkEvent::Closed | LinkEvent::Refused => {}
                 LinkEvent::Drained(n) => put_number(out, *n as u64),
             }
         }
@@ -259,12 +260,13 @@ pub(crate) fn get_call<'a>(r: &mut Reader<'a>, last: &mut PreviousTime) -> Optio
         1 => return Some((now, Call::Start)),
         2 => return Some((now, Call::Flush)),
         3 => Input::Tick,
-        4..=7 | 13 => {
+        4..=7 | 13 | 15 => {
             let link = LinkId(u64::from_le_bytes(r.take(8)?.try_into().ok()?));
             let event = match tag {
                 4 => LinkEvent::Opened { port: port(r.byte()?)?, remote: get_address(r)? },
                 5 => LinkEvent::Bytes(r.bytes()?),
                 6 => LinkEvent::Closed,
+                15 => LinkEvent::Refused,
                 13 => LinkEvent::Proved { scheme: r.text()?, id: r.text()? },
                 _ => LinkEvent::Drained(usize::try_from(r.number()?).ok()?),
             };

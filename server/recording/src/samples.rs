@@ -41,6 +41,7 @@ kinds! {
     In(Link { event: LinkEvent::Bytes(_), .. }),
     In(Link { event: LinkEvent::Drained(_), .. }),
     In(Link { event: LinkEvent::Closed, .. }),
+    In(Link { event: LinkEvent::Refused, .. }),
     In(Disk { result: Ok(DiskReply::Done), .. }),
     In(Disk { result: Ok(DiskReply::Data(_)), .. }),
     In(Disk { result: Ok(DiskReply::Files(_)), .. }),
@@ -112,6 +113,7 @@ fn steps() -> Vec<(Now, Call<'static>)> {
         admin(AdminCommand::Scrub),
         admin(AdminCommand::MemoryLimit { tree_bytes: 7 << 30, process_bytes: 10 << 30 }),
         admin(AdminCommand::AdminMemory(3 << 20)),
+        link(LinkEvent::Refused),
     ];
     (1..).map(|n| Now { mono_ms: START.mono_ms + 3 * n, wall_ms: START.wall_ms - 70 * n }).zip(calls).collect()
 }

@@ -80,7 +80,7 @@ pub struct Restore {
     #[arg(long, value_name = "DIR", conflicts_with_all = ONLINE, conflicts_with = "path",
         help_heading = "Into empty data directories")]
     pub data_dir: Vec<PathBuf>,
-    /// The epoch to start at, above any that clients have seen [default: the source's newest epoch + 65536]
+    /// The epoch of the restored tree. Its first leader goes on to one from the clock [default: the source's newest epoch + 65536]
     #[arg(long, value_name = "N", requires = "data_dir", conflicts_with_all = ONLINE,
         conflicts_with_all = ["path", "look"],
         value_parser = clap::value_parser!(i64).range(1..=EPOCH_MAX), help_heading = "Into empty data directories")]

@@ -49,11 +49,7 @@ pub(crate) fn restore(options: &Restore, source: &Source<'_>) -> Outcome {
     if !state.has_zxid {
         return Err(invalid(format!("{}: {ZXID_UNKNOWN}", options.from)));
     }
-    // Every directory gets the same epoch, but each may hold old files that show it to be too low.
-    let mut epoch = 0;
-    for dir in &empty {
-        epoch = new_epoch(state.newest_epoch, options.epoch, dir).map_err(invalid)?;
-    }
+    let epoch = new_epoch(state.newest_epoch, options.epoch).map_err(invalid)?;
     let mut initial = InitialState::new(state.tree, epoch);
     if let Some((_, why)) = occupied.into_iter().find(|(dir, _)| !initial.is_in(dir)) {
         return Err(invalid(why));

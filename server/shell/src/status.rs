@@ -54,7 +54,7 @@ struct Row {
     #[serde(skip)]
     file_ages: [Option<Millis>; 2],
     leader_timeout: Option<LeaderTimeout>,
-    /// What a server with `--join` waits for.
+    /// What the server waits for.
     waiting_for: Option<String>,
 }
 
@@ -96,7 +96,7 @@ impl Row {
                 [files.verified_at_ms, repaired_at].map(|at| Some(status.now.saturating_sub(at?)))
             }),
             leader_timeout: status.leader_timeout.clone(),
-            waiting_for: status.join.as_ref().and_then(|join| join.waiting_for.clone()),
+            waiting_for: status.waiting_for.clone().or_else(|| status.join.as_ref()?.waiting_for.clone()),
             ..Self::default()
         }
     }

@@ -155,6 +155,7 @@ cases! {
     OperatorInitialises "operator-initialises" "an operator creates the file `initialize` to restore a quorum",
     OperatorReplacesDisk "operator-replaces-disk" "an operator replaces a damaged disk to restore a quorum",
     OperatorKeepsHistory "operator-keeps-damaged-history" "an operator tells a damaged server to keep its history",
+    OperatorAcceptsLoss "operator-accepts-loss" "an operator keeps the history of one voter, because most disks are lost",
     StopInElection "shutdown-in-election" "a server is told to stop in an election, while its disk is busy",
     StopInInstall "shutdown-in-snapshot-sync" "a learner is told to stop while it stores a snapshot",
     StopWithoutLog "shutdown-without-log" "an observer that has transactions, but no log, is told to stop",

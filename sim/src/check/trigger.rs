@@ -52,8 +52,8 @@ exceptions! {
     SlowRecovery "slow-recovery" "No fixed deadline fits a slow disk or a slow link.",
     LockSafety "lock-safety" "A server that is cut off for half of a session's timeout must close its connection.",
     DivergedTwin "diverged-twin" "A run and its twin diverge, so either may be unlucky once.",
-    BlankServer "blank-server" "A server with server lines and without its own data knows its ensemble only by the names.",
-    NoMajority "no-majority" "Of two ensembles, one stops only if the other has most of its list, and it as a member.",
+    BlankServer "blank-server" "Servers without data start a new ensemble, or join the one to which their names lead.",
+    NoMajority "no-majority" "A whole volume that is set back looks intact while no holder of the newer writes answers.",
 }
 
 /// Counts the exceptions that checks make. A count is not part of a check's state, so it is not hashed.

@@ -58,7 +58,9 @@ impl Disks {
             findings.unkept(n, "U7", event, erased);
         }
         let is_whole = || disk.is_intact() && !world.nodes[n].ground_truth.has_hidden_gap;
-        if matches!(event, Event::Recovered { health: Health::Intact, .. }) && is_whole() {
+        // A server that awaits the history which an operator has kept counts in quorums, but has no copy yet.
+        let awaits = || world.nodes[n].server().is_some_and(|peer| peer.history_status().awaits.is_some());
+        if matches!(event, Event::Recovered { health: Health::Intact, .. }) && is_whole() && !awaits() {
             if let Some(hole) = durability::find_gap(disk) {
                 findings.unkept(n, "Z14", event, hole);
             }

@@ -3,8 +3,10 @@
 
 mod leftovers;
 
-use quorate_core::event::Role;
+use quorate_core::event::{Health, Role};
+use quorate_core::ids::Sid;
 use quorate_core::peer::Peer;
+use quorate_core::quorum::Tally;
 
 use super::join::unresized;
 use super::{Findings, Judge};
@@ -17,7 +19,6 @@ use crate::world::World;
 use crate::world::healing::SLOWEST_ROUND_TRIP_TICKS;
 use crate::world::hook::{Moment, Ruling};
 use crate::world::node::Node;
-use crate::world::operators::join::sid;
 use leftovers::{find_leak, find_overdue_snapshot, longest_snapshot};
 
 /// The number of ticks allowed for a starting server to read its disk. Reading a slow disk in 64-byte chunks takes long
@@ -227,17 +228,19 @@ fn cannot_leave(world: &World<'_>) -> Option<Violation> {
 }
 
 /// Explains why the healed quorum cannot trust enough disks, if so. Servers that manage their own membership are
-/// all healed, and must recover from lost disks without an operator. Corrupt ones may need `members resolve`.
+/// all healed, and must recover without an operator from lost disks that are no quorum.
 fn untrusted_quorum(world: &World<'_>) -> Option<String> {
-    // A server that has not learned that a reconfiguration is committed needs the old voters too.
     let needs_lost_disks = |peer: &Peer| {
-        let is_wiped = |n: usize| world.nodes[n].ground_truth.wiped;
-        let is_voter = |n: &usize| peer.config().ensemble.as_ref().is_some_and(|old| old.is_voter(sid(*n)));
-        peer.election().is_some_and(|election| election.proposed().is_some())
-            && (0..world.nodes.len()).filter(is_voter).all(is_wiped)
+        let is_lost = |sid: Sid| world.nodes.get(sid.0 as usize - 1).is_some_and(|node| node.ground_truth.wiped);
+        Tally::of(peer.verifier(), is_lost).is_quorum_of_either(peer.verifier())
     };
-    let may_need_operator = world.operators.orchestrator.is_none()
-        || world.nodes.iter().any(|node| node.ground_truth.corrupt || node.server().is_some_and(needs_lost_disks));
+    let is_damaged = |peer: &Peer| peer.history_status().health == Health::Damaged;
+    let needs_operator = |node: &Node| {
+        // A damaged voter counts for nothing, so one of two stops the ensemble.
+        let blocks = |peer: &Peer| is_damaged(peer) && peer.verifier().voters().len().is_multiple_of(2);
+        node.ground_truth.corrupt || node.server().is_some_and(|peer| needs_lost_disks(peer) || blocks(peer))
+    };
+    let may_need_operator = world.operators.orchestrator.is_none() || world.nodes.iter().any(needs_operator);
     world.journal.check().excuse(&world.progress.healed).filter(|_| may_need_operator)
 }
 

@@ -168,6 +168,7 @@ settings! {
     JoinLostDisks join_lost_disks Number(0, 1000), "The chance per thousand, at each read, that disks are lost.";
     OperatorSteps operator_steps Number(1, 1000), "An operator takes this many steps of the manual, drawn by the seed.";
     OperatorMishaps operator_mishaps Number(1, 1000), "An operator of two sites mixes up volumes and names this often.";
+    VolumeAccidents volume_accidents Flag, "That operator has one site, and its mishaps are old, partial and missing volumes.";
     MultiAddress multi_address Flag, "A member may have several addresses (multiAddress.enabled).";
 
     SkipAcl skip_acl Flag, "ACLs are not checked (skipACL).";

@@ -163,7 +163,8 @@ impl World<'_> {
             // Doubtful servers need to reach every voter, including those with corrupt disks.
             healed = away;
         }
-        if healed.is_empty() {
+        // Servers above an orchestrator's size run already, and only wait to leave.
+        if healed.is_empty() || self.operators.orchestrator.is_some() {
             return false;
         }
         healed.extend(&self.progress.healed);

@@ -194,7 +194,7 @@ impl World<'_> {
         let delay = self.net.delay(to, from, self.now);
         let node = &mut self.nodes[to as usize];
         if !node.is_up() || !node.listens(port) {
-            self.queue.push(self.now + delay, SimEvent::Refuse(id));
+            self.queue.push(self.now + delay, SimEvent::Reset(id));
             return;
         }
         let link = node.accept(id, port);
@@ -217,7 +217,8 @@ impl World<'_> {
         self.present_certificate(to as usize, link, remote.host);
     }
 
-    pub(super) fn refuse(&mut self, id: ConnId) {
+    /// Fails a connection attempt. `is_reset` is whether the other machine has answered that nothing listens.
+    pub(super) fn refuse(&mut self, id: ConnId, is_reset: bool) {
         let Some(conn) = self.net.get(id) else { return };
         let end = conn.ends[0];
         if !conn.connecting && (end.opened || !end.alive) {
@@ -231,6 +232,13 @@ impl World<'_> {
         // The other side may have accepted the connection without its response getting through.
         self.hang_up(id, 0, true);
         self.net.release(id);
+        let host = end.host as usize;
+        if is_reset
+            && !self.is_external(end)
+            && self.nodes.get(host).is_some_and(|it| it.incarnation == end.incarnation)
+        {
+            self.step(host, Input::Link { link: end.link, event: LinkEvent::Refused });
+        }
         self.notify_closed(id, end);
     }
 

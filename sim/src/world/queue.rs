@@ -25,8 +25,10 @@ pub(crate) enum SimEvent {
     Drain { host: u32, incarnation: u32 },
     /// A connection request arrives.
     Syn(ConnId),
-    /// A connection request is refused or times out.
+    /// A connection request times out, or finds no machine.
     Refuse(ConnId),
+    /// A machine refuses a connection request, because nothing listens.
+    Reset(ConnId),
     /// A process is notified that a half-open connection has closed. The value is an index into the world's list of
     /// lost ends.
     Lost(u32),

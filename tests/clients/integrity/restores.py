@@ -1,4 +1,4 @@
-"""What an operator does to the files of a stopped server, and how a start tells that from damage."""
+"""What an operator does to the files of a stopped server, and what ends the wait that follows."""
 
 import shutil
 import subprocess
@@ -29,8 +29,17 @@ def count(server: Server) -> int:
         return len(client.call(wire.GET_CHILDREN, wire.read("/")).children()) - 1
 
 
-def stamp(directory: Path) -> bytes:
-    return (directory / "quorate-stamp").read_bytes()
+def accept_loss(server: Server, *arguments: str) -> None:
+    command = [server.command[0], "members", "resolve", str(server.cfg), "--yes", *arguments]
+    subprocess.run(command, check=True, capture_output=True)
+
+
+def start_damaged(server: Server) -> None:
+    """Starts a standalone server, which must wait and name the command."""
+    output = Output(server)
+    server.start()
+    output.await_line(f"quorate members resolve {server.cfg}")
+    check(server.running and not server.serves(), "the server does not wait")
 
 
 def copy(server: Server) -> None:
@@ -39,7 +48,7 @@ def copy(server: Server) -> None:
 
 @test("integrity.restores.stopped")
 def stopped(context: Context) -> None:
-    """An ensemble starts from older copies of `version-2`, however they were put back."""
+    """After one command, an ensemble starts from older copies of `version-2`, however they were put back."""
     cluster = Cluster(context, len(RESTORES))
     cluster.ensemble.start()
     write(cluster.servers[0], 5)
@@ -53,26 +62,26 @@ def stopped(context: Context) -> None:
     for server, restore in zip(cluster.servers, RESTORES.values(), strict=True):
         server.stop()
         subprocess.run(restore, shell=True, cwd=server.data, check=True)
+    accept_loss(cluster.servers[0], "--keep", "1")
     cluster.ensemble.start()
     equal([count(server) for server in cluster.servers], [5] * len(RESTORES), "the znodes after the restore")
 
 
-@test("integrity.restores.live")
-def live(context: Context) -> None:
-    """After a crash, a server starts from a copy that was taken in the same run."""
+@test("integrity.restores.partial")
+def partial(context: Context) -> None:
+    """A standalone server waits on a copy that was cut short, and goes on when the copy is complete."""
     cluster = Cluster(context, 1)
     (server,) = cluster.servers
-    cluster.ensemble.start()
-    write(server, 5)
-    copy(server)
-    backup, own = server.data.parent / "backup", server.data / "quorate/stamp"
-    copied = stamp(backup) if (backup / "quorate-stamp").exists() else b""
-    write(server, 5)
-    until("a newer stamp", lambda: own.exists() and own.read_bytes() > copied)
-    cluster.kill_all()
-    subprocess.run(RESTORES["mv"], shell=True, cwd=server.data, check=True)
-    cluster.ensemble.start()
-    equal(count(server), 5, "the znodes after the restore")
+    for _ in range(2):
+        cluster.ensemble.start()
+        write(server, 5)
+        server.stop()
+    log = numbered_files(server, "log")[-1]
+    late = log.rename(server.data.parent / log.name)
+    start_damaged(server)
+    late.rename(log)
+    cluster.ensemble.wait_serving()
+    equal(count(server), 10, "the znodes")
 
 
 @test("integrity.restores.loss")
@@ -87,13 +96,11 @@ def loss(context: Context) -> None:
     numbered_files(server, "log")[-1].unlink()
     failing = server.data.rename(server.data.with_name("failing"))
     shutil.copytree(failing, server.data)
-    for _ in range(2):
-        output = Output(server)
-        server.start()
-        check(server.wait_exit(), "the server exits without an error")
-        check(output.lines("quorate members resolve ZOO.CFG"), "the server names no way out")
-    subprocess.run([server.command[0], "members", "resolve", server.cfg, "--yes"], check=True, capture_output=True)
-    cluster.ensemble.start()
+    start_damaged(server)
+    equal(server.stop(), None, "the stop")
+    start_damaged(server)
+    accept_loss(server)
+    cluster.ensemble.wait_serving()
     equal(count(server), 5, "the znodes that were left")
     check(cluster.metric(server, 'kept_files_bytes{key="data"}'), "the kept files take no space")
     write(server, 1)

@@ -139,15 +139,17 @@ def resolve(site: Site, writer: Writer) -> None:
     absent.start()
 
 
-@procedure("resolve-stopped")
-def resolve_stopped(site: Site, writer: Writer) -> None:
+@procedure("resolve-locally")
+def resolve_locally(site: Site, writer: Writer) -> None:
     """the same, without admin ports"""
     first, emptied, absent = lead(site, writer), *site.hosts[1:]
     absent.kill9()
     lose(emptied)
     site.configure(emptied)
-    _, script = blocks("recovery.md", "Resolve on stopped servers")
-    emptied.shell(script.replace("--keep 1", "--keep 1 --yes"))
+    emptied.start()
+    until("the leader to step down", lambda: not first.serves())
+    (script,) = blocks("recovery.md", "Accept a loss")
+    first.shell(f"until {script.strip()} --yes; do sleep 1; done")
     writer.verify([first, emptied])
     absent.start()
 

@@ -67,12 +67,10 @@ def online(keeper):
     keeper.shell(follow_page(compare, keeper))
 
 
-def offline(keeper, stopped):
-    stop, choose = blocks("recovery.md", "Resolve on stopped servers")
-    for host in stopped:
-        host.shell(stop)
-    for host in stopped:
-        host.shell(follow_page(choose, keeper))
+def offline(keeper, others=()):
+    (script,) = blocks("recovery.md", "Accept a loss")
+    for host in [*others, keeper]:
+        host.shell(follow_page(script, keeper))
 
 
 def conflict(context):
@@ -137,7 +135,7 @@ def keep_the_majority(context: Context) -> None:
 def conflict_offline(context: Context) -> None:
     """The offline form ends a conflict."""
     site = conflict(context)
-    offline(site[0], site)
+    offline(site[0], site[1:])
     all_have(site, {"old"})
 
 
@@ -242,7 +240,7 @@ def outage(context, corrupt, form):
     if form == "online":
         online(intact)
     else:
-        offline(intact, [other])
+        offline(intact)
     writer.verify([intact, other])
     lost.start()
     until(f"{lost} to rejoin", lost.serves)

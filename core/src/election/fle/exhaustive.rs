@@ -500,6 +500,7 @@ impl Condition {
         fle.circumstances = Circumstances {
             restricted_to: (self == Self::SetAside).then_some(Sid(1)),
             damaged_log_end: (self == Self::DamagedWithLogEnd).then_some((1, zxid)),
+            reports_history: false,
             avoided_leader: None,
             accepted_epoch: 1,
             has_slow_disk: self == Self::SlowDisk,

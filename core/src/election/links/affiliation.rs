@@ -33,6 +33,8 @@ impl Links {
     pub(super) fn note_affiliation(&mut self, sid: Sid, n: &Notification<'_>) -> Relation {
         let text = n.config.filter(|text| **text != self.text.config[..]);
         let theirs = text.and_then(|text| Ensemble::read(core::str::from_utf8(text).ok()?));
+        let has_own_quorum = |theirs: &Ensemble| theirs.bypasses(sid, self.ensemble.voters());
+        self.remotes.or_default(sid).has_own_quorum = theirs.as_ref().is_some_and(has_own_quorum);
         self.remotes.or_default(sid).seen = Sighting {
             has_leader: n.state != VoterState::Looking,
             is_apart: theirs.as_ref().is_some_and(|theirs| !self.ensemble.shares_a_member_with(theirs)),
@@ -69,5 +71,13 @@ impl Links {
     pub(in crate::election) fn foreigners(&self) -> impl Iterator<Item = (Sid, bool)> {
         let is_foreign = |(sid, remote): &(Sid, &Remote)| remote.channel.is_some() && self.relation(*sid).is_other();
         self.remotes.iter().filter(is_foreign).map(|(sid, remote)| (sid, remote.seen.has_leader))
+    }
+
+    /// See [`Election::rivals`](crate::election::Election::rivals). One that is apart may be behind a wrong name.
+    pub(in crate::election) fn rivals(&self) -> impl Iterator<Item = Sid> {
+        let is_rival = |sid: Sid| self.remotes.get(sid).is_some_and(|it| it.has_own_quorum && !it.seen.is_apart);
+        self.foreigners()
+            .filter(move |(sid, has_leader)| *has_leader && self.ensemble.is_voter(*sid) && is_rival(*sid))
+            .map(|(sid, _)| sid)
     }
 }

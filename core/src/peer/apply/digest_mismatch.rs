@@ -4,11 +4,11 @@
 //! | role | response |
 //! | --- | --- |
 //! | follower, observer | Disconnects its clients and fetches a full snapshot from its leader before it serves again. |
-//! | leader | Steps down. If it is re-elected, no other server can lead, so its tree becomes authoritative. |
+//! | leader | Steps down. |
 //! | standalone, or recovering | Continues. If it becomes a learner, it fetches a full snapshot. |
 //!
-//! The server still votes for others (`peer/candidacy.rs`) and acknowledges proposals. Without it, there might be no
-//! quorum to send it a snapshot.
+//! A member with such a tree never leads (`peer/consent.rs`). It still votes for others and acknowledges proposals.
+//! Without it, there might be no quorum to send it a snapshot.
 //!
 //! ZooKeeper hashes paths in Java's default charset (ZOOKEEPER-3915). A digest that is right in such a charset is no
 //! mismatch.
@@ -35,8 +35,9 @@ impl Replica {
             return self.on_other_charset(zxid, state, out);
         }
         self.digest_mismatches += 1;
+        let error = self.tree.digest().wrapping_sub(theirs);
         if self.history.differs().is_some() {
-            return;
+            return self.history.found_different(zxid, error);
         }
         out.event(Event::DigestMismatch { zxid, ours: self.tree.digest(), theirs });
         plant!(self.cfg.mutants, FollowerServesAnotherTree => return);
@@ -45,14 +46,14 @@ impl Replica {
         {
             // The tree is the leader's own snapshot plus the commits since, so the leader's digest must be the one that
             // is wrong.
-            self.fuzzy_until = Zxid(i64::MAX);
+            (self.fuzzy_until, self.has_unchecked_digests) = (Zxid(i64::MAX), true);
             let text = "tree digest mismatch right after a full snapshot from the leader, which is not a Quorate \
                  server: the leader's digests do not match its own tree, so digest checks are disabled for the rest of \
                  this epoch";
             out.event(Event::Warning(text.into()));
             return;
         }
-        self.history.found_different(zxid);
+        self.history.found_different(zxid, error);
         if matches!(state, State::Following(l) if l.is_up()) {
             // Stop serving before any client sees the result of this transaction.
             clients.close_connections(Fallback::Snapshot, &mut self.ctx(now, out));
@@ -66,7 +67,7 @@ impl Replica {
         let has_more = state.is_recovering() || (state.learner().is_some() && zxid.epoch() == state.epoch());
         self.fuzzy_until = if has_more { Zxid(i64::MAX) } else { self.history.last() };
         self.is_snapshot_wanted = true;
-        if !core::mem::replace(&mut self.has_other_charset, true) {
+        if !core::mem::replace(&mut self.has_unchecked_digests, true) {
             out.event(Event::Warning(alloc::format!(
                 "ZooKeeper computed the tree digest of {zxid} in a charset other than UTF-8. The tree is right; the \
                  digests that follow are not compared, up to the next leader's"
@@ -74,31 +75,30 @@ impl Replica {
         }
     }
 
+    /// Takes the tree to be right, whatever the digests in the present log say. A snapshot spares the next start from
+    /// them.
+    pub(in crate::peer) fn accept_tree(&mut self) {
+        self.history.is_right();
+        (self.fuzzy_until, self.has_unchecked_digests) = (self.fuzzy_until.max(self.history.last()), true);
+    }
+
     /// Compares the digests of all records after the present history, now that a leader is established. `is_fuzzy`
     /// is whether the tree may already contain effects of that history.
     pub(in crate::peer) fn resume_digests(&mut self, is_fuzzy: bool) {
         self.fuzzy_until = if is_fuzzy { self.history.last() } else { self.fuzzy_until.min(self.history.last()) };
-        self.is_snapshot_wanted |= core::mem::take(&mut self.has_other_charset);
+        self.is_snapshot_wanted |= core::mem::take(&mut self.has_unchecked_digests);
     }
 }
 
 impl State {
-    /// Starts to repair a diverged tree. A learner requests a snapshot, and a leader steps down once.
+    /// Starts to repair a diverged tree. A learner requests a snapshot, and a leader steps down.
     pub(super) fn repair_tree(&mut self, ctx: &mut Ctx<'_>) {
         match self {
             Self::Following(l) if l.is_up() => l.replace_tree(ctx),
             Self::Leading(p) if p.zab.mode == Mode::Ensemble && p.zab.established() => {
-                if ctx.history.has_yielded() {
-                    ctx.history.is_right();
-                    let text = "this server is leading although its tree does not match the digests in its log, \
-                         because no other server could lead. All other servers will adopt its tree; compare it with a \
-                         backup";
-                    ctx.out.event(Event::Warning(text.into()));
-                } else {
-                    let reason = "the tree does not match the digests in the log; stepping down so that another \
-                         server can be elected";
-                    ctx.effects.push(Effect::StepDown(reason));
-                }
+                let reason = "the tree does not match the digests in the log; stepping down so that another server \
+                     can be elected";
+                ctx.effects.push(Effect::StepDown(reason));
             }
             _ => {}
         }

@@ -43,7 +43,7 @@ impl Peer {
             invariant!(replica.disk.delays_stop(), "a server that stops waits only for its disk");
         } else if self.shutdown == Shutdown::Transferring {
             invariant!(self.is_transferring_leadership(), "only a leader transfer delays the end of a role");
-        } else if matches!(state, State::Settling) && !self.awaits_members() && !self.has_yielded() {
+        } else if matches!(state, State::Settling) && !self.awaits_members() {
             invariant!(self.backoff.until().is_some() || replica.disk.is_busy(), "an election waits only for a reason");
         }
         if matches!(state, State::Looking { .. }) {
@@ -67,8 +67,10 @@ impl Peer {
         let served_as = clients.front.serving().map(|info| info.role);
         invariant!(served_as == serves_clients.then_some(role), "clients are served in the server's role");
         if let Some(info) = clients.front.serving() {
-            let epoch_start = if role == Role::Standalone { Zxid::ZERO } else { Zxid::new(self.epoch(), 0) };
-            let seen = epoch_start..=epoch_start.max(replica.history.applied());
+            let epoch_start = Zxid::new(self.epoch(), 0);
+            // A standalone server begins its next epoch without a change of role.
+            let least = if role == Role::Standalone { Zxid::ZERO } else { epoch_start };
+            let seen = least..=epoch_start.max(replica.history.applied());
             invariant!(seen.contains(&info.min_seen), "a client may have seen the start of the epoch, and no more");
         }
         if role == Role::ReadOnly {
@@ -109,7 +111,7 @@ impl Peer {
         let is_repaired = history.differs().is_none() || self.role() == Role::Standalone;
         invariant!(is_repaired, "a member does not serve a tree that differs from the digests");
         let trusts_no_digest =
-            learner.is_some_and(|l| l.has_tree_of_another_implementation() || replica.has_other_charset);
+            learner.is_some_and(|l| l.has_tree_of_another_implementation() || replica.has_unchecked_digests);
         invariant!(
             replica.fuzzy_until <= history.last() || trusts_no_digest,
             "the digests of new records are compared"

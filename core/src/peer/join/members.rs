@@ -5,8 +5,8 @@ use alloc::vec;
 
 use bytes::Bytes;
 
-use super::{LISTENING_ROUNDS, Members};
-use crate::config::{Configuration, Ensemble, SizeSource};
+use super::Members;
+use crate::config::{Configuration, Ensemble};
 use crate::event::{Event, Health, JoinEvent, Outbox};
 use crate::ids::{Epoch, Now, Zxid};
 use crate::join::advice::Advice;
@@ -109,12 +109,9 @@ impl Peer {
                 return None;
             }
         }
-        let is_listening = options.size != SizeSource::External
-            && now.mono_ms < self.started_ms + LISTENING_ROUNDS * super::round_ms(&self.replica.cfg);
         let (event, members, identity) = match decision {
             Start::Wait(advice) => return Some(advice),
             Start::Adopt(sid, members, identity) => (JoinEvent::Adopted(sid), members, identity),
-            Start::Found(members, _) if is_listening => return Some(Advice::Checking(members.members.len() as u32)),
             Start::Found(members, identity) => {
                 let identity = identity.unwrap_or_else(|| Identity::of_founding(now.wall_ms, checksum(options)));
                 (JoinEvent::Founded(members.members.len() as u32), Configuration::new(members), Some(identity))
@@ -129,21 +126,19 @@ impl Peer {
     }
 
     /// Makes this server the only voter, as `quorate members force` does, if `quorate members resolve` keeps its
-    /// history although it has no vote. Returns whether it did.
-    pub(in crate::peer) fn take_over(&mut self, out: &mut Outbox) -> bool {
+    /// history although it has no vote.
+    pub(in crate::peer) fn take_over(&mut self, out: &mut Outbox) {
         let is_voter = self.known_members().is_some_and(|active| active.is_voter(self.replica.cfg.sid));
-        let has_copy = self.replica.history.last() > Zxid::ZERO && !self.serves_with_leader();
-        let Some(joining) = self.joining.as_ref().filter(|_| has_copy && !is_voter) else { return false };
+        let has_copy = self.replica.history.last() > Zxid::ZERO;
+        let Some(joining) = self.joining.as_ref().filter(|_| has_copy && !is_voter) else { return };
         let known = self.membership.active().map_or(0, |active| Zxid(active.version).epoch());
         let newest = self.replica.disk.accepted_epoch().max(self.replica.history.last().epoch()).max(known);
         let epoch = newest + FORCED_EPOCH_GAP;
         if epoch >= Epoch::from(i32::MAX) {
-            out.event(Event::Warning("cannot lead: the epoch number has reached its maximum".into()));
-            return false;
+            return out.event(Event::Warning("cannot lead: the epoch number has reached its maximum".into()));
         }
         let members = Ensemble { members: vec![joining.options.own.clone()], version: Zxid::new(epoch, 0).0 };
         self.replica.disk.write_accepted(epoch, out);
         self.take_members(Configuration::new(members), out);
-        true
     }
 }

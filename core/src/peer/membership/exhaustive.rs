@@ -99,7 +99,7 @@ impl World {
         let deployment = if is_dynamic { Deployment::Reconfig } else { Deployment::Fixed };
         Self {
             model: Model { is_dynamic, active: INITIAL, last_zxid: INITIAL, ..Model::default() },
-            membership: Membership { active, inherited: None, deployment, has_foreign_disk: false, mutants },
+            membership: Membership { active, inherited: None, deployment, foreign: None, me: Sid(1), mutants },
             history,
             copy: (INITIAL, None),
         }

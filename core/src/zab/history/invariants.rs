@@ -26,7 +26,6 @@ impl History {
         );
         invariant!(self.applied <= self.committed, "only committed transactions are applied");
         invariant!(self.lineage.last().zxid == self.last(), "the lineage ends where the history ends");
-        invariant!(!self.yielded || self.differs.is_some(), "a leader yields only for a digest mismatch");
         self.check_ahead()
     }
 }

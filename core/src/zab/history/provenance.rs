@@ -29,12 +29,16 @@ impl History {
         &self.provenance
     }
 
-    /// Determines the provenance at the end of recovery, and stores it.
-    pub(crate) fn recover_provenance(&mut self, standalone: bool, tree: &DataTree, disk: &mut Disk, out: &mut Outbox) {
+    /// Determines the provenance at the end of recovery, and stores it. A standalone server proposes after `start`.
+    pub(crate) fn recover_provenance(
+        &mut self,
+        start: Option<Zxid>,
+        tree: &DataTree,
+        disk: &mut Disk,
+        out: &mut Outbox,
+    ) {
         self.provenance = disk.recovered_provenance(&self.lineage, identity_of(tree), |zxid| self.checksum_at(zxid));
-        if standalone {
-            self.provenance.branch_after(self.last());
-        }
+        start.into_iter().for_each(|start| self.provenance.branch_after(start));
         self.store_provenance(tree, disk, out);
     }
 
@@ -50,6 +54,19 @@ impl History {
         if self.provenance.identity.is_none() {
             self.provenance.identity = identity_of(tree);
         }
+    }
+
+    /// Makes this history that of a new ensemble.
+    pub(crate) const fn rename(&mut self, identity: Identity) {
+        self.provenance.identity = Some(identity);
+    }
+
+    /// Returns whether the last transaction is an ensemble's, so that other servers may have acknowledged later ones.
+    /// A standalone server or a restore has shared its history with nobody.
+    pub(crate) fn was_shared(&self, tree: &DataTree) -> bool {
+        self.last().epoch() > 0
+            && !self.lineage.is_restored(tree.digest())
+            && !self.provenance.is_standalone(self.last())
     }
 
     /// Takes the identity of another server with this history, if it is the older one.

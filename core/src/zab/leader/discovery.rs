@@ -6,9 +6,11 @@
 //!
 //! Unlike ZooKeeper, Quorate requires that quorum to consist of voters with intact disks, because a voter that has lost
 //! data may have forgotten a transaction that it acknowledged. A damaged voter counts too if it knows how far its log
-//! went, and the leader has that much. Without such a quorum, every voter must respond.
+//! went, and the leader has that much. Without such a quorum, every voter must respond, and those that cannot
+//! vouch for the history must be too few to have acknowledged a write among themselves.
 
 use alloc::format;
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
@@ -20,17 +22,21 @@ use crate::ids::{Epoch, LinkId, Sid, Zxid};
 use crate::invariant::{Checked, invariant};
 use crate::jute::Put;
 use crate::mutant::plant;
-use crate::quorum::{Census, LeaderData, Tally, Verifier};
+use crate::quorum::{Census, LeaderData, Tally, Verifier, reaches};
 use crate::wire::packet::kind;
 use crate::zab::extensions::LeaderExtension;
 use crate::zab::leader::handler::{Handler, Stage};
 use crate::zab::leader::{Leader, Mode, Phase};
 use crate::zab::{Ctx, Effect};
 
-/// Why a leader is not established although a quorum of voters has responded.
-pub(crate) const UNTRUSTED: &str = "a quorum of voters is running, but too few of them can trust their data. The \
-     `recovered` line in each server's log shows whether it is Empty, Doubtful or Damaged. Start all voters. If one is \
-     permanently lost, run `quorate members resolve`, which reports what may be lost and readmits the others";
+/// Explains why the leader `me` is not established although a quorum of voters has responded.
+pub(crate) fn untrusted(me: Sid) -> String {
+    format!(
+        "a quorum of voters is running, but too few of them can trust their data: the `recovered` line in each log \
+         says Empty, Doubtful or Damaged. The ensemble goes on when the other voters start with their own volumes. If \
+         those are lost, run `quorate members resolve ZOO.CFG --keep {me}` here, which shows what may be lost"
+    )
+}
 
 /// The voters' accepted epochs and histories, which a leader collects before its epoch starts.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -44,8 +50,6 @@ pub(super) struct Discovery {
     proposed: Zxid,
     /// The voters that connected before the epoch was chosen, including the leader.
     heard: Tally,
-    /// Those of them that cannot have lost their accepted epoch.
-    remembering: Tally,
     /// The voters that have accepted the new epoch.
     pub(super) promised: Tally,
     /// The voters that have accepted the new epoch and whose history is intact.
@@ -60,30 +64,22 @@ pub(super) struct Discovery {
 impl Discovery {
     /// Starts discovery. [`Leader::elected`] describes the arguments.
     pub(super) fn new(max_accepted: Epoch, census: Census, ctx: &Ctx<'_>) -> Self {
-        let own = LeaderData { health: ctx.disk.health(), epoch: ctx.disk.current_epoch(), zxid: ctx.history.last() };
+        let (health, epoch) = (ctx.disk.health(), ctx.disk.current_epoch());
+        let own = LeaderData { health, epoch, zxid: ctx.history.last(), was_shared: ctx.history.was_shared(ctx.tree) };
         let mut discovery = Self {
             highest_accepted_epoch: ctx.disk.accepted_epoch().max(max_accepted),
             census,
             own,
             proposed: Zxid::ZERO,
             heard: Tally::new(),
-            remembering: Tally::new(),
             promised: Tally::new(),
             sound: Tally::new(),
             without: Tally::new(),
             is_accepted: false,
             is_current: false,
         };
-        discovery.hear(ctx.cfg.sid, own.health == Health::Empty, ctx.disk.accepted_epoch(), ctx.verifier);
+        discovery.heard.add(ctx.verifier, ctx.cfg.sid);
         discovery
-    }
-
-    /// Counts a voter that has reported its `accepted` epoch. An empty one that has any has learned it since its loss.
-    fn hear(&mut self, sid: Sid, is_empty: bool, accepted: Epoch, verifier: &Verifier) {
-        self.heard.add(verifier, sid);
-        if !is_empty || accepted > 0 {
-            self.remembering.add(verifier, sid);
-        }
     }
 
     /// Returns whether the learner may have committed transactions that this leader lacks.
@@ -105,24 +101,30 @@ impl Discovery {
         }
     }
 
-    /// Returns whether a quorum of intact voters, or every voter, has accepted the epoch. In the second case, even most
-    /// voters may be empty (after disk replacements), because no server is left that could have a newer history.
+    /// Returns whether the epoch may start. A quorum of intact voters must have accepted it, or else every voter.
+    ///
+    /// In the second case, the volume of an empty voter may only be missing, with writes that no other has. So the intact
+    /// voters must then include one of every quorum. Doubtful voters alone have no better files to wait for.
     fn has_enough_acks(&self, verifier: &Verifier) -> bool {
-        let heard = |sid: Sid| self.promised.contains(verifier, sid) || self.without.contains(verifier, sid);
-        self.is_accepted && (self.sound.is_quorum(verifier) || verifier.voters().iter().all(|sid| heard(*sid)))
+        let heard = |sid: &Sid| self.promised.contains(verifier, *sid) || self.without.contains(verifier, *sid);
+        let may_lose_writes = || {
+            plant!(verifier.mutants(), EmptyMajorityGoesOn => return false);
+            let unvouched = Tally::of(verifier, |sid| !self.sound.contains(verifier, sid));
+            !self.without.is_empty() && self.census.may_lack_writes(self.own) && unvouched.is_quorum_of_either(verifier)
+        };
+        self.is_accepted
+            && (self.sound.is_quorum(verifier) || (verifier.voters().iter().all(heard) && !may_lose_writes()))
     }
 
     /// Converts the connected voters to new quorum rules. A transferee may apply a reconfiguration just after it has
     /// taken over, before any learner connects.
     pub(super) fn recount(&mut self, old: &Verifier, new: &Verifier) {
         self.heard = self.heard.under(old, new);
-        self.remembering = self.remembering.under(old, new);
     }
 
     /// Clears the tallies at the end of a phase, so that servers that differ only in who responded have equal states.
     fn clear_tallies(&mut self) {
         self.heard = Tally::new();
-        self.remembering = Tally::new();
         self.promised = Tally::new();
         self.sound = Tally::new();
         self.without = Tally::new();
@@ -139,8 +141,8 @@ impl Leader {
         if self.phase != Phase::Gathering || !self.discovery.heard.is_quorum(ctx.verifier) {
             return;
         }
-        let Discovery { highest_accepted_epoch, census, own, remembering, .. } = &self.discovery;
-        self.epoch = highest_accepted_epoch + census.epochs_to_skip(*own, remembering.is_quorum(ctx.verifier)) + 1;
+        let least = ctx.history.lineage().least_epoch(ctx.tree.digest(), ctx.now.wall_ms);
+        self.epoch = least.max(self.discovery.highest_accepted_epoch + 1);
         plant!(ctx.cfg.mutants, NewEpochFromOwnPromiseOnly => self.epoch = ctx.disk.accepted_epoch() + 1);
         if self.epoch >= i64::from(i32::MAX) {
             ctx.out.event(Event::Warning("cannot lead: the epoch number has reached its maximum".into()));
@@ -215,7 +217,7 @@ impl Leader {
         {
             self.record_accepted_epoch(h.accepted);
             if !h.observer {
-                self.discovery.hear(sid, h.empty, h.accepted, ctx.verifier);
+                self.discovery.heard.add(ctx.verifier, sid);
             }
         }
         h.stage = Stage::EpochPending;
@@ -279,7 +281,7 @@ impl Leader {
             && last != Zxid::NONE
         {
             if self.discovery.is_behind(sid, current, last, ctx.verifier) {
-                if self.discovery.own.health != Health::Intact {
+                if self.discovery.own.health != Health::Intact || !self.discovery.without.is_empty() {
                     // This leader is waiting for every voter. That voter cannot follow it, but could lead.
                     ctx.effects.push(Effect::StepDown(
                         "a voter has a newer history than this leader, whose own data may be incomplete",
@@ -295,7 +297,7 @@ impl Leader {
         if self.phase == Phase::Promising
             && let Some(sid) = h.sid.filter(|_| !h.observer)
             && current != -1
-            && h.damaged_log_end.is_some_and(|end| end <= own)
+            && h.damaged_log_end.is_some_and(|end| reaches(own, end))
         {
             self.discovery.promise(sid, true, ctx.verifier);
         }
@@ -311,6 +313,11 @@ impl Leader {
             && self.has_quorum(verifier, |h| h.stage == Stage::Waiting && !h.promised_before)
     }
 
+    pub(super) fn give_up_on_disks(&self, ctx: &mut Ctx<'_>) {
+        ctx.out.event(Event::Error(untrusted(self.me)));
+        ctx.effects.push(Effect::StepDown("too few voters can trust their data"));
+    }
+
     /// Returns whether this leader needs only time, as long as a quorum stays connected.
     pub(crate) fn is_making_progress(&self, verifier: &Verifier) -> bool {
         self.phase != Phase::Gathering && !self.waits_for_trusted_disks(verifier)
@@ -320,14 +327,6 @@ impl Leader {
     fn try_start_epoch(&mut self, ctx: &mut Ctx<'_>) {
         if self.phase != Phase::Promising || !self.discovery.has_enough_acks(ctx.verifier) {
             return;
-        }
-        let Discovery { own, sound, without, .. } = &self.discovery;
-        if own.epoch > 0 && own.zxid > Zxid::ZERO && !sound.is_quorum(ctx.verifier) && !without.is_empty() {
-            ctx.out.event(Event::Warning(format!(
-                "too many voters have lost their data for the others to be a quorum. The ensemble continues with this \
-                 server's history, up to {}. Later writes that only the lost disks had are gone",
-                own.zxid
-            )));
         }
         self.discovery.clear_tallies();
         ctx.disk.write_current(self.epoch, ctx.out);

@@ -122,12 +122,6 @@ impl Leader {
     }
 
     fn start_snap(&mut self, h: &mut Handler, ctx: &mut Ctx<'_>) {
-        // A learner that asks for a snapshot distrusts its own tree. Any other would give up a right one.
-        if ctx.history.differs().is_some() && h.peer_last != Zxid::NONE {
-            let why = "the learner needs a snapshot, but this server's tree does not match the digests in its log. \
-                 Start the other voters, or run `quorate members force` if they are lost";
-            return Self::drop_handler(h, CloseReason::Refused(why), ctx);
-        }
         if h.observer
             && self.count_disk_syncs(|source| matches!(source, SyncSource::Snapshot(..)))
                 >= ctx.cfg.limits.max_snap_syncs

@@ -40,7 +40,7 @@ use confirm::{ConfirmationQueue, SyncOrigin};
 use confirmed_contact::ping_interval;
 use contact::Contact;
 use discovery::Discovery;
-pub(crate) use discovery::UNTRUSTED;
+pub(crate) use discovery::untrusted;
 use handler::{Handler, Stage, SyncSource};
 pub(crate) use lag::Response;
 use reconfig::PendingReconfig;
@@ -177,12 +177,14 @@ impl Leader {
         leader
     }
 
-    /// Creates the leader of a standalone server. It is established at once, in the epoch of its last zxid.
+    /// Creates the leader of a standalone server. It is established at once, and proposes after `start`.
     #[must_use]
-    pub(crate) fn standalone(listing: Listing, ctx: &mut Ctx<'_>) -> Self {
+    pub(crate) fn standalone(start: Zxid, listing: Listing, ctx: &mut Ctx<'_>) -> Self {
         let mut leader = Self::new(listing, ctx, Phase::Broadcast, Discovery::new(0, Census::default(), ctx));
-        leader.epoch = leader.initial.epoch();
-        leader.last_proposed = leader.initial;
+        (leader.epoch, leader.last_proposed) = (start.epoch(), start);
+        if start > leader.initial {
+            ctx.disk.write_current(leader.epoch, ctx.out);
+        }
         ctx.history.commit_to(leader.initial);
         ctx.effects.push(Effect::Established);
         leader
@@ -531,7 +533,7 @@ impl Leader {
                 h.has_tiny_queue = ctx.cfg.knobs.has(Knob::TinyLearnerQueues);
                 self.handlers.insert(link, Box::new(h));
             }
-            LinkEvent::Proved { .. } => {}
+            LinkEvent::Proved { .. } | LinkEvent::Refused => {}
             LinkEvent::Bytes(bytes) => {
                 self.with_handler(link, ctx, |leader, h, ctx| leader.on_bytes(h, bytes, ctx));
                 self.after_bytes(link, ctx);
@@ -612,7 +614,9 @@ impl Leader {
         if self.phase != Phase::Broadcast && now >= self.deadline {
             let why = match self.phase {
                 Phase::Gathering | Phase::Fixing => "no quorum of voters connected within syncLimit",
-                Phase::Promising if self.waits_for_trusted_disks(ctx.verifier) => UNTRUSTED,
+                Phase::Promising if self.waits_for_trusted_disks(ctx.verifier) => {
+                    return self.give_up_on_disks(ctx);
+                }
                 Phase::Promising | Phase::Opening => "no quorum of voters acknowledged the epoch within initLimit",
                 Phase::Syncing | Phase::Broadcast => "no quorum of voters synced within initLimit",
             };

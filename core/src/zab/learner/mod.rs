@@ -163,7 +163,7 @@ impl Learner {
             epoch: 0,
             extension: None,
             beat_at: Millis::MAX,
-            clean: matches!(ctx.disk.health(), Health::Damaged),
+            clean: ctx.disk.health() == Health::Damaged || ctx.history.differs().is_some(),
             leader_empty,
             sync_committed: Zxid::ZERO,
             base: SyncBase::OwnLog,
@@ -275,7 +275,7 @@ impl Learner {
     pub fn on_link(&mut self, event: LinkEvent<'_>, ctx: &mut Ctx<'_>) {
         match event {
             LinkEvent::Opened { .. } => self.send_learner_info(ctx),
-            LinkEvent::Proved { .. } => {}
+            LinkEvent::Proved { .. } | LinkEvent::Refused => {}
             LinkEvent::Bytes(bytes) => {
                 self.hear(ctx.now.mono_ms);
                 self.on_bytes(bytes, ctx);
@@ -304,11 +304,13 @@ impl Learner {
         let info = LearnerInfo { sid: ctx.cfg.sid, protocol: LearnerInfo::PROTOCOL, config_version: version };
         let mut data = info.encode();
         data.put_i32(QUORATE_MARKER);
-        let log_end = ctx.disk.damaged_log_end();
+        let has_only_wrong_tree = ctx.disk.health() == Health::Intact && ctx.history.differs().is_some();
+        let log_end =
+            ctx.disk.damaged_log_end().or(has_only_wrong_tree.then(|| ctx.history.end(ctx.disk.current_epoch())));
         let history = match ctx.disk.health() {
+            _ if log_end.is_some() => FLAG_LOG_END,
             Health::Doubtful => FLAG_DOUBTFUL,
             Health::Empty => FLAG_EMPTY,
-            Health::Damaged if log_end.is_some() => FLAG_LOG_END,
             Health::Intact | Health::Damaged => 0,
         };
         let failover = match (ctx.cfg.timing.failover_hold_ms, ctx.cfg.observer_port) {

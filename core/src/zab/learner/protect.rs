@@ -177,8 +177,8 @@ impl Learner {
                  may have lost its data. {kept}"
             )),
             KeptBecause::Forced => Event::Warning(format!(
-                "the leader, server {leader}, lacks committed transactions of this server; that loss was accepted \
-                 with `quorate members force`. {kept}"
+                "the leader, server {leader}, lacks transactions of this server; that loss was accepted with \
+                 `quorate members force` or `resolve`. {kept}"
             )),
             _ => Event::Warning(format!(
                 "cannot verify that the leader, server {leader}, has everything in this server's files. {kept}"

@@ -1,11 +1,11 @@
 //! Tests that recovery notices the loss of records that were durable when `currentEpoch` was written.
 
 use quorate_core::config::PeerConfig;
-use quorate_core::event::{Dir, Halt, Health};
+use quorate_core::event::{Dir, Health};
 use quorate_core::ids::Zxid;
 use quorate_core::wire::txnlog::{FRAME_LEN, HEADER_LEN};
 
-use crate::disk::harness::{Rig, config, fatal, payload, standalone, with_history, z};
+use crate::disk::harness::{Rig, config, obstacle, payload, standalone, with_history, z};
 use crate::disk::store::Store;
 
 fn begin_epoch(rig: &mut Rig, epoch: i64) {
@@ -61,8 +61,7 @@ fn a_missing_log_that_ended_an_epoch_is_damage() {
     }
     let mut store = four_epochs(&standalone());
     store.remove(Dir::Log, "log.200000001");
-    let halt = fatal(&Rig::recover(&standalone(), store));
-    assert!(matches!(&halt, Some(Halt::BadData(why)) if why.contains("durable up to 0x200000002")), "{halt:?}");
+    assert!(obstacle(&Rig::recover(&standalone(), store)).contains("durable up to 0x200000002"));
 }
 
 #[test]

@@ -278,6 +278,12 @@ pub(crate) fn with_history(cfg: &PeerConfig, counters: u32) -> Rig {
 }
 
 /// Returns the fatal error that the disk reported, if any.
+/// Returns what a standalone server says while it waits for its files.
+pub(crate) fn obstacle(rig: &Rig) -> &str {
+    assert_eq!(rig.count(|e| matches!(e, DiskEvent::Recovered(_) | DiskEvent::Fatal(_))), 0, "{:?}", rig.events);
+    rig.events.iter().find_map(|e| if let DiskEvent::Error(text) = e { Some(text) } else { None }).expect("an error")
+}
+
 pub(crate) fn fatal(rig: &Rig) -> Option<Halt> {
     rig.events.iter().find_map(|e| if let DiskEvent::Fatal(h) = e { Some(h.clone()) } else { None })
 }

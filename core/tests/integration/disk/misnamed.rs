@@ -1,10 +1,10 @@
 //! Tests of snapshots that operators restore without a log, under any name.
 
 use quorate_core::disk::resolution_file;
-use quorate_core::event::{Dir, Halt, Health, Resolution};
+use quorate_core::event::{Dir, Health, Resolution};
 use quorate_core::ids::Zxid;
 
-use crate::disk::harness::{Rig, body, config, fatal, standalone, with_history, z};
+use crate::disk::harness::{Rig, body, config, obstacle, standalone, with_history, z};
 use crate::disk::store::Store;
 
 const PROPER_NAME: &str = "snapshot.500000003";
@@ -57,15 +57,18 @@ fn older_epoch_files_of_zookeeper_may_remain() {
 }
 
 #[test]
-fn snapshot_of_a_later_epoch_replaces_the_history() {
+fn snapshot_of_a_later_epoch_replaces_a_members_history_only_with_the_command() {
     for name in ["snapshot.0", PROPER_NAME] {
         let mut store = with_history(&config(), 3).store;
         for dir in [Dir::Data, Dir::Log] {
             store.names(dir).iter().for_each(|name| store.remove(dir, name));
         }
         store.put(Dir::Data, name, &snapshot(true));
-        store.put(Dir::Side, "replaced", b"");
-        assert_eq!(outcome(&Rig::recover(&config(), store)), (Health::Doubtful, z(5, 3)), "{name}");
+        let mut rig = Rig::recover(&config(), store);
+        assert_eq!(outcome(&rig), (Health::Damaged, z(5, 3)), "{name}");
+        let (file, content) = resolution_file(Resolution::Keep);
+        rig.store.put(Dir::Side, file, &content);
+        assert_eq!(outcome(&Rig::recover(&config(), rig.store)), (Health::Intact, z(5, 3)), "{name}");
     }
 }
 
@@ -81,8 +84,7 @@ fn member_that_lost_its_log_is_damaged() {
 #[test]
 fn each_remedy_for_a_fuzzy_snapshot_without_its_log_works() {
     let store = restored("snapshot.500000001", false);
-    let Some(Halt::BadData(why)) = fatal(&Rig::recover(&standalone(), store.clone())) else { panic!("it starts") };
-    assert!(why.contains("quorate members resolve"), "{why}");
+    assert!(obstacle(&Rig::recover(&standalone(), store.clone())).contains("quorate members resolve"));
     assert_eq!(outcome(&Rig::recover(&standalone(), restored(PROPER_NAME, false))), (Health::Intact, z(5, 3)));
 
     for cfg in [config(), standalone()] {

@@ -1,9 +1,9 @@
 //! Tests when recovery reports a disk as Intact, Empty, Doubtful or Damaged.
 
-use crate::disk::harness::{Rig, config, fatal, payload, standalone, with_history, z};
+use crate::disk::harness::{Rig, config, fatal, obstacle, payload, standalone, with_history, z};
 use crate::disk::store::Store;
-use quorate_core::disk::{Disk, DiskEvent};
-use quorate_core::event::{Dir, Halt, Health};
+use quorate_core::disk::{Disk, resolution_file};
+use quorate_core::event::{Dir, Halt, Health, Resolution};
 use quorate_core::ids::{SessionId, Zxid};
 use quorate_core::wire::txn::{Txn, TxnHeader, encode_record};
 use quorate_core::wire::txnlog;
@@ -253,33 +253,29 @@ fn zookeeper_directory_with_current_epoch_above_accepted_is_damaged() {
 }
 
 #[test]
-fn state_files_are_reset_after_version_2_is_emptied() {
+fn an_emptied_version_2_is_a_reset_only_with_the_file_initialize() {
     let mut store = with_history(&config(), 3).store;
     for name in store.names(Dir::Data) {
         store.remove(Dir::Data, &name);
     }
-    let mut some = store.clone();
-    some.remove(Dir::Log, "log.100000001");
-    let rig = Rig::recover(&config(), some);
-    let r = rig.recovered();
-    assert_eq!(
-        (r.health, r.last_logged, r.accepted, r.current),
-        (Health::Empty, Zxid::ZERO, 1, 0),
-        "the accepted epoch must be kept"
-    );
-    assert_eq!(rig.count(|e| matches!(e, DiskEvent::Warning(text) if text.contains("emptied"))), 1);
-    assert_eq!(
-        Rig::recover(&config(), rig.store).recovered().health,
-        Health::Empty,
-        "the next start must also find an empty server"
-    );
+    let mut emptied = store.clone();
+    emptied.remove(Dir::Log, "log.100000001");
+    let mut rig = Rig::recover(&config(), emptied);
+    assert_eq!(rig.recovered().health, Health::Damaged);
+    rig.store.put(Dir::Base, "initialize", b"");
+    for start in ["first", "second"] {
+        rig = Rig::recover(&config(), rig.store);
+        let r = rig.recovered();
+        assert_eq!((r.health, r.last_logged, r.accepted, r.current), (Health::Intact, Zxid::ZERO, 1, 0), "{start}");
+    }
+    store.put(Dir::Base, "initialize", b"");
     // If the log remains, the missing snapshots count as damage and not as an emptied directory.
     assert_eq!(Rig::recover(&config(), store).recovered().health, Health::Damaged);
 }
 
 /// `version-2` is restored from a backup that is older than the state record and the watermark.
 #[test]
-fn state_files_are_reset_after_version_2_is_restored() {
+fn an_older_version_2_is_damage_until_the_files_return_or_the_loss_is_accepted() {
     for cfg in [config(), standalone()] {
         let rig = with_history(&cfg, 3);
         let backup = rig.store.clone();
@@ -299,22 +295,28 @@ fn state_files_are_reset_after_version_2_is_restored() {
             let bytes = rig.store.get(Dir::Side, name).expect("written").to_vec();
             store.edit(Dir::Side, name, |b| *b = bytes);
         }
-        // Without the `replaced` marker, the disk may simply have lost the newer data.
+        let mut store = Rig::recover(&cfg, store).store;
         let found = Rig::recover(&cfg, store.clone());
         if cfg.ensemble.is_some() {
             assert_eq!(found.recovered().health, Health::Damaged);
         } else {
-            let Some(Halt::BadData(text)) = fatal(&found) else { panic!("{:?}", found.events) };
-            assert!(text.contains("quorate members resolve"), "the message must give the remedy: {text}");
+            assert!(obstacle(&found).contains("quorate members resolve"));
         }
-        store.put(Dir::Side, "replaced", b"");
-        let found = Rig::recover(&cfg, store);
-        let (r, trust) = (found.recovered(), if cfg.ensemble.is_some() { Health::Doubtful } else { Health::Intact });
-        assert_eq!((r.health, r.last_logged, r.current), (trust, z(1, 3), 1));
-        assert_eq!(found.count(|e| matches!(e, DiskEvent::Warning(text) if text.contains("replaced"))), 1);
-        assert_eq!(found.store.get(Dir::Side, "replaced"), None);
-        let again = Rig::recover(&cfg, found.store);
-        assert_eq!((again.recovered().health, again.recovered().last_logged), (trust, z(1, 3)));
+        let mut completed = store.clone();
+        for dir in [Dir::Data, Dir::Log] {
+            rig.store.names(dir).iter().for_each(|name| completed.put(dir, name, rig.store.get(dir, name).unwrap()));
+        }
+        let r = Rig::recover(&cfg, completed).recovered();
+        assert_eq!((r.health, r.last_logged), (Health::Intact, z(1, 6)));
+
+        let (name, content) = resolution_file(Resolution::Keep);
+        store.put(Dir::Side, name, &content);
+        for start in ["first", "second"] {
+            let rig = Rig::recover(&cfg, store);
+            let r = rig.recovered();
+            assert_eq!((r.health, r.last_logged, r.accepted), (Health::Intact, z(1, 3), 257), "{start}");
+            store = rig.store;
+        }
     }
 }
 

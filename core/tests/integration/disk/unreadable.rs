@@ -1,10 +1,10 @@
 //! Tests that a log or snapshot which cannot be read is neither ignored nor lost.
 
 use quorate_core::disk::{Disk, DiskEvent};
-use quorate_core::event::{Dir, DiskOp, Halt, Health};
+use quorate_core::event::{Dir, DiskOp, Health};
 use quorate_core::wire::txnlog::{HEADER_LEN, file_header};
 
-use crate::disk::harness::{Rig, config, fatal, standalone, with_history, z};
+use crate::disk::harness::{Rig, config, obstacle, standalone, with_history, z};
 use crate::disk::store::Store;
 
 const NEWEST: &str = "log.100000004";
@@ -48,7 +48,7 @@ fn kept_in(rig: &Rig, name: &str) -> Option<String> {
 /// Checks that a standalone server refuses to start, and that a member keeps the log when a leader repairs it.
 fn assert_damage(store: &Store, name: &str) {
     let alone = Rig::recover(&standalone(), store.clone());
-    assert!(matches!(fatal(&alone), Some(Halt::BadData(why)) if why.contains(name)), "{:?}", alone.events);
+    assert!(obstacle(&alone).contains(name), "{:?}", alone.events);
     assert_eq!(alone.store.get(Dir::Log, name), store.get(Dir::Log, name));
 
     let mut member = Rig::recover(&config(), store.clone());
@@ -153,7 +153,7 @@ fn snapshot_with_a_suffix_is_damage_unless_the_log_covers_it() {
     assert_eq!(Rig::recover(&config(), store).recovered().health, Health::Damaged);
     let mut only = Store::default();
     only.put(Dir::Data, "snapshot.9.xz", &noise());
-    assert!(fatal(&Rig::recover(&standalone(), only)).is_some());
+    assert!(obstacle(&Rig::recover(&standalone(), only)).contains("damaged"));
 }
 
 #[test]

@@ -310,7 +310,10 @@ impl Cluster {
     /// Decides whether this member can be stopped now.
     #[must_use]
     pub fn may_stop(&self, sid: Sid) -> StopAdvice {
+        let is_alone = self.rows.iter().all(|row| row.votes() == (row.sid == sid));
+        let waits = self.rows.iter().find(|row| is_alone && row.sid == sid).and_then(restart_obstacle);
         self.may_stop_regardless(sid)
+            .or_else(|| waits.map(|why| super::advice(super::StopDecision::No, "No", why)))
             .unwrap_or_else(|| self.evaluate(|seen, quorum| super::may_stop(sid, seen, quorum)))
     }
 
@@ -330,6 +333,7 @@ impl Cluster {
             let mut findings = Vec::from_iter(super::recovery::several_leaders(&self.serving_leaders()));
             findings.extend(self.rows.iter().filter_map(repair_finding));
             findings.extend(super::findings(seen, quorum));
+            findings.extend(self.rows.iter().filter_map(wait_finding));
             findings.extend(self.size_findings());
             findings.extend(self.memory_finding());
             (super::verdict(seen, quorum, &findings), findings)
@@ -355,6 +359,22 @@ impl Cluster {
             shown_by: Vec::new(),
         })
     }
+}
+
+fn restart_obstacle(row: &MemberStatus) -> Option<String> {
+    let awaited = server_list(Some(&row.status.as_ref()?.awaited_after_restart).filter(|sids| !sids.is_empty())?);
+    Some(format!("Its list still names {awaited}, which it would wait for after a restart, before it may lead."))
+}
+
+/// Reports what a member waits for, or would after a restart. The advice of `--join` has its own finding.
+fn wait_finding(row: &MemberStatus) -> Option<Finding> {
+    let status = row.status.as_ref()?;
+    let is_new = |why: &&String| !status.join.iter().flat_map(|join| &join.waiting_for).any(|it| why.contains(it));
+    let (state, why, remedy) = match status.waiting_for.as_ref().filter(is_new) {
+        Some(why) => ("is waiting", why.clone(), "wait if servers are starting. Otherwise remove that cause."),
+        None => ("has an outdated list", restart_obstacle(row)?, "remove the former members from its zoo.cfg."),
+    };
+    Some(super::size::attention(format!("s{} {state}", row.sid), &why, remedy))
 }
 
 fn repair_finding(row: &MemberStatus) -> Option<Finding> {

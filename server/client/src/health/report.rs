@@ -138,6 +138,10 @@ pub struct ServerStatus {
     pub contacts: Option<Vec<Contact>>,
     /// The state of the data directory: `empty`, `doubtful`, `damaged` or `in conflict`. `None` if it is intact.
     pub data_fault: Option<String>,
+    /// Why the server does not serve, if only an operator or a missing server can change that.
+    pub waiting_for: Option<String>,
+    /// The listed servers for which it would wait after a restart, before it may lead.
+    pub awaited_after_restart: Vec<Sid>,
     /// When the data files were last verified, and what has been repaired.
     pub files: Option<FileStatus>,
     /// The state of the server's self-managed membership, or `None` without `--join`.

@@ -94,7 +94,7 @@ fn by_reason<'a>(
     groups
 }
 
-fn attention(title: String, why: &str, remedy: &str) -> Finding {
+pub(super) fn attention(title: String, why: &str, remedy: &str) -> Finding {
     // A server's reason is a clause of a log line.
     let mut letters = why.trim_end_matches('.').chars();
     let first = letters.next().map(|letter| letter.to_ascii_uppercase());

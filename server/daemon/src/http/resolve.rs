@@ -17,12 +17,12 @@ use crate::status::peer::PeerStatusProvider;
 
 fn report(source: &PeerStatusProvider<'_>) -> HistoryReport {
     let (peer, ensemble) = (source.peer, source.peer.config().ensemble.as_deref());
-    let others = ensemble.iter().flat_map(|e| &e.members).chain(peer.rivals()).filter(|m| m.sid != peer.config().sid);
+    let others = ensemble.iter().flat_map(|e| &e.members).chain(peer.bypassed()).filter(|m| m.sid != peer.config().sid);
     HistoryReport {
         server: peer.config().sid,
         role: peer.role().name().to_owned(),
         in_quorum: peer.serving() && peer.role() != Role::ReadOnly,
-        cause: peer.obstacle(source.now),
+        cause: source.obstacle(),
         conflicts: peer.conflicts(source.now),
         znodes: peer.tree().node_count(),
         members: ensemble.map(|e| String::from_utf8_lossy(e.text()).into_owned()).unwrap_or_default(),
@@ -65,7 +65,7 @@ pub(super) fn resolve(c: &mut Context<'_>) -> CommandResult {
     let committed = Position { zxid, origin: number(c.request, "origin")? };
     let problem = c.query_client.ask(move |source| {
         let config = source.peer.config();
-        // A server that has yielded goes back to the lines with which it has started.
+        // A server on an old volume goes back to the lines with which it has started.
         let has_vote = [config, &source.config.peer].iter().flat_map(|cfg| &cfg.ensemble).any(|e| e.is_voter(keep));
         if config.sid != server {
             Some(format!("this is server {}, not server {server}", config.sid))

@@ -10,6 +10,7 @@ use quorate_core::join::JoinStatus;
 use quorate_core::peer::Peer;
 
 use crate::memory::Account;
+use crate::resolution::with_file_name;
 use crate::status::open_listings::{Key, ListingReader, OpenListings};
 use crate::status::peer::PeerStatusProvider;
 use crate::status::rows::{Listing, Rows, Subject};
@@ -33,11 +34,19 @@ pub(crate) struct Vitals {
     pub(crate) client_ports: Vec<ListenAddress>,
 }
 
+impl PeerStatusProvider<'_> {
+    /// Says what the server waits for, with a command that can be pasted.
+    #[must_use]
+    pub fn obstacle(&self) -> Option<String> {
+        self.peer.obstacle(self.now).map(|text| with_file_name(&text, self.config))
+    }
+}
+
 impl Vitals {
     pub(crate) fn of(source: &PeerStatusProvider<'_>) -> Self {
         let peer = source.peer;
         let join = peer.join_status();
-        let not_ready = peer.obstacle(source.now).or_else(|| not_ready_reason(peer).map(str::to_owned));
+        let not_ready = source.obstacle().or_else(|| not_ready_reason(peer).map(str::to_owned));
         let not_ready = not_ready.or_else(|| join.as_ref().and_then(not_voting_reason));
         let place = source.config.place(source.ensemble_text().as_deref());
         let client_ports = place.client.into_iter().chain(place.secure_client).collect();

@@ -50,13 +50,11 @@ impl Diagnosis {
 
 /// Runs recovery with this content of `quorate/state`. Returns its result and its last warning.
 fn recover(source: &Source, state: Option<Vec<u8>>, out: &mut Out) -> Result<(Recovered, String)> {
-    // A member reports damage where a standalone server would exit.
+    // A member reports damage where a standalone server would wait.
     let mut config = PeerConfig { ensemble: Some(Arc::default()), ..source.config.clone().unwrap_or_default() };
     config.storage.autocreate = true;
     let (mut run, mut files) = (DryRun::start(&config), Files::new(source.dirs.clone(), Arc::default()));
     let mut warning = String::new();
-    // The driver's marker `replaced` would make recovery ignore the watermark, and with it a missing end of the log.
-    let is_hidden = |name: &str| name == "replaced" || name == STATE && state.is_none();
     loop {
         let (ticket, op) = run
             .next_op()
@@ -65,7 +63,7 @@ fn recover(source: &Source, state: Option<Vec<u8>>, out: &mut Out) -> Result<(Re
         let reply = match &op {
             DiskOp::List(dir) => {
                 let mut names = names_in(source.dirs.path(*dir))?;
-                names.retain(|(name, _)| *dir != Dir::Side || !is_hidden(name));
+                names.retain(|(name, _)| *dir != Dir::Side || name != STATE || state.is_some());
                 Ok(DiskReply::Files(names))
             }
             DiskOp::ReadRange(file, ..) if file.dir == Dir::Side && &*file.name == STATE => {

@@ -19,7 +19,7 @@ pub const MEMBERS_EXAMPLES: &str = "Examples:
   quorate members force zoo.cfg --dry-run                  all other servers are lost: preview continuing with this one
   quorate members resolve --admin zk1:8080 --dry-run       no leader, or a conflict: compare the servers' histories
   quorate members resolve --admin zk1:8080 --keep 1        continue with the history of server 1
-  quorate members resolve zoo.cfg --keep 1                 the same on each stopped server, without admin ports or the super user
+  quorate members resolve zoo.cfg --keep 1                 the same on server 1 itself, without admin ports or the super user
 
 Membership changes need `serve --join` or reconfigEnabled=true, and WRITE permission on /zookeeper/config, which the
 super user has. `lead` needs the four-letter words rqld and srvr in 4lw.commands.whitelist. The admin servers are used
@@ -106,11 +106,10 @@ pub(crate) enum MembersCommand {
         #[arg(value_name = "ID")]
         id: i64,
     },
-    /// Unblock an ensemble that cannot recover by itself: readmit empty, damaged or doubtful voters, or choose between
-    /// conflicting histories
+    /// Unblock a server or an ensemble that cannot recover by itself: accept a loss, or choose between conflicting histories
     Resolve {
-        /// Change the stopped server with this configuration file, instead of using the admin servers. A damaged
-        /// standalone server then starts with what it can read
+        /// Change the server with this configuration file, running or stopped, instead of using the admin servers. A
+        /// damaged standalone server then goes on with what it can read
         #[arg(value_name = "ZOO.CFG")]
         file: Option<PathBuf>,
         /// The server whose history the ensemble continues with [default: the newest, unless histories conflict]

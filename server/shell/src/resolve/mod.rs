@@ -38,7 +38,7 @@ fn confirm(yes: bool) -> Outcome {
     if yes || ask_confirmation()? { Ok(()) } else { Err(Failure::new("nothing was changed")) }
 }
 
-/// Runs the command. With `file` it changes a stopped server; `login` is the super user's `USER:PASSWORD`.
+/// Runs the command. With `file` it changes that server alone; `login` is the super user's `USER:PASSWORD`.
 pub(super) fn resolve(
     file: Option<&Path>,
     keep: Option<Sid>,
@@ -55,7 +55,7 @@ pub(super) fn resolve(
     if survey.reports.is_empty() {
         return Err(Failure::new("no admin server responds").hint(
             "name them with --admin HOST:PORT,...; without admin ports, run `quorate members resolve ZOO.CFG --keep \
-             ID` on each stopped server",
+             ID` on the server to keep",
         ));
     }
     let planned = plan_for(&survey, keep);
@@ -63,7 +63,7 @@ pub(super) fn resolve(
     let Some(planned) = planned?.filter(|_| !options.dry_run) else { return Ok(()) };
     let login = login.ok_or_else(|| {
         usage("resolving through the admin servers requires the super user's credentials").hint(
-            "pass --login super:PASSWORD, or run `quorate members resolve ZOO.CFG --keep ID` on each stopped server",
+            "pass --login super:PASSWORD, or run `quorate members resolve ZOO.CFG --keep ID` on the server to keep",
         )
     })?;
     // The server whose history is kept is told last, so that it cannot meet the leader of the discarded history again.

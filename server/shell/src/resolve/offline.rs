@@ -1,10 +1,13 @@
-//! `quorate members resolve ZOO.CFG`: writes the operator's decision into the data directory of a stopped server, which
-//! applies it at its next start.
+//! `quorate members resolve ZOO.CFG`: writes the operator's decision into the data directory. A running server takes it
+//! from there, and a stopped one at its next start.
 
+use std::io::ErrorKind;
 use std::path::Path;
+use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 use quorate_client::failure::{Failure, Outcome};
-use quorate_config::data_dir::{self, SIDE_DIR};
+use quorate_config::data_dir;
 use quorate_config::{Environment, ServerConfig, dynamic, load, stored};
 use quorate_core::config::Ensemble;
 use quorate_core::disk::{KEPT_DIR, resolution_file};
@@ -12,11 +15,15 @@ use quorate_core::event::Resolution;
 use quorate_core::ids::{Position, Sid};
 use quorate_core::join::stored_elsewhere;
 use quorate_support::output::print_line;
+use quorate_support::progress::Progress;
 use serde::Serialize;
 
-use super::{confirm, usage};
+use super::{POLL_INTERVAL, confirm, usage};
 use crate::args::Members;
 use crate::screen::print_json;
+
+/// How long a running server has to take the decision.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Serialize)]
 struct Plan {
@@ -64,9 +71,8 @@ pub(super) fn run(file: &Path, keep: Option<Sid>, yes: bool, options: &Members) 
             .hint("run this on each server to compare, then keep the history with the newest zxid"));
     };
     check_choice(&config, file, keep)?;
-    let _lock = data_dir::prepare(&config).map_err(|e| {
-        Failure::new(e.to_string()).hint("stop the server first, or omit the file to use the admin ports")
-    })?;
+    let is_running = data_dir::is_in_use(&config.data_dir);
+    let _lock = (!is_running).then(|| data_dir::prepare(&config)).transpose().map_err(|e| e.to_string())?;
     let (resolution, effect, may_be_lost) = if keep == server {
         let who = if is_standalone { "" } else { "the ensemble " };
         let effect = format!("it trusts what it can read, and {who}continues with that");
@@ -81,22 +87,42 @@ pub(super) fn run(file: &Path, keep: Option<Sid>, yes: bool, options: &Members) 
         print_json(&Plan { server, keep, last_zxid, damage, may_be_lost });
     } else {
         let damage = damage.map(|what| format!(" ({what})")).unwrap_or_default();
-        print_line(&format!(
-            "Server {server} {history}{damage}.\nAt its next start {effect}.\nMay be lost: {may_be_lost}."
-        ));
+        let when = if is_running { "From now on" } else { "From its next start on," };
+        print_line(&format!("Server {server} {history}{damage}.\n{when} {effect}.\nMay be lost: {may_be_lost}."));
     }
     if options.dry_run {
         return Ok(());
     }
     confirm(yes)?;
-    let (name, content) = resolution_file(resolution);
-    dynamic::replace(&config.data_dir.join(SIDE_DIR).join(name), &content).map_err(|e| e.to_string())?;
-    if !options.json && is_standalone {
-        print_line(&format!("Done. Start the server; it keeps the damaged files in {KEPT_DIR}."));
-    } else if !options.json {
+    if is_running {
+        request(&config, resolution)?;
+    } else {
+        stored::resolve(&config, resolution).map_err(|e| e.to_string())?;
+    }
+    if !options.json {
+        let next = if is_running { "`quorate status` shows when it serves" } else { "Start the server" };
+        print_line(&format!("Done. {next}. Files that are given up stay in {KEPT_DIR}."));
+    }
+    if !options.json && !is_standalone {
         print_line(
-            "Done. Repeat this on every other server that is empty, damaged, doubtful or in conflict, then start them.",
+            "Empty, damaged and doubtful voters follow by themselves. Repeat this on each one that reports a conflict.",
         );
     }
     Ok(())
+}
+
+/// Passes the decision to a running server.
+fn request(config: &ServerConfig, resolution: Resolution) -> Outcome {
+    let (file, began, mut progress) = (stored::resolution_request(config), Instant::now(), Progress::start());
+    dynamic::replace(&file, &resolution_file(resolution).1).map_err(|e| e.to_string())?;
+    while file.exists() && began.elapsed() < REQUEST_TIMEOUT {
+        progress.report_once("waiting for the server to take the decision".to_owned());
+        thread::sleep(POLL_INTERVAL);
+    }
+    match fs::remove_file(&file) {
+        Err(e) if e.kind() == ErrorKind::NotFound => Ok(()),
+        Err(e) => Err(Failure::new(format!("{}: {e}", file.display()))),
+        Ok(()) => Err(Failure::new("the server has not taken the decision, so nothing was changed")
+            .hint("it already serves this history, or is still loading it; `quorate status` shows which")),
+    }
 }

@@ -54,12 +54,13 @@ fn has_vote(report: &HistoryReport, ensemble: &Ensemble) -> bool {
     report.join.as_ref().map_or_else(|| ensemble.is_voter(report.server), |join| join.voters.contains(&report.server))
 }
 
-/// Returns whether two servers with `--join` belong to different ensembles.
+/// Returns whether two servers belong to different ensembles. With server lines, only a conflict proves that.
 fn is_foreign(one: &HistoryReport, other: &HistoryReport) -> bool {
     // Under a ZooKeeper leader, members may have derived different identities.
     let is_together =
         one.in_quorum && other.in_quorum && (vote(one).0, &one.members) == (vote(other).0, &other.members);
-    let ids = one.join.as_ref().and(one.ensemble_id).zip(other.ensemble_id);
+    let is_comparable = one.join.is_some() || one.is_in_conflict() || other.is_in_conflict();
+    let ids = one.ensemble_id.zip(other.ensemble_id).filter(|_| is_comparable);
     ids.is_some_and(|(one, other)| one != other) && !is_together
 }
 
@@ -111,7 +112,8 @@ fn is_quorum(ensemble: &Ensemble, reports: &[&HistoryReport]) -> bool {
 /// recover without an operator.
 pub(super) fn plan(reports: &[&HistoryReport], chosen: Option<Sid>) -> Outcome<Option<Plan>> {
     if let Some(loading) = reports.iter().find(|r| r.role == Role::Recovering.name()) {
-        return Err(Failure::new(format!("server {} is still reading its data", loading.server)).hint("try again soon"));
+        let hint = loading.cause.clone().unwrap_or_else(|| "try again soon".to_owned());
+        return Err(Failure::new(format!("server {} has not loaded its data", loading.server)).hint(hint));
     }
     let chosen = chosen.map(|id| {
         let failure =
@@ -123,14 +125,14 @@ pub(super) fn plan(reports: &[&HistoryReport], chosen: Option<Sid>) -> Outcome<O
     let ensemble = members.and_then(|text| Ensemble::read(text));
     let ensemble =
         ensemble.ok_or_else(|| Failure::new("this is a standalone server, so there is nothing to resolve"))?;
-    // The members of a server that has yielded lack the other side, whose members have that server.
-    let has_yielded_to = |r: &HistoryReport| {
+    // The members on an old volume lack the other side, whose members have that server.
+    let is_other_side = |r: &HistoryReport| {
         let has = |other: &&HistoryReport| {
             Ensemble::read(&r.members).is_some_and(|theirs| theirs.member(other.server).is_some())
         };
         reports.iter().filter(|other| other.is_in_conflict() && ensemble.is_voter(other.server)).any(has)
     };
-    let is_member = |r: &HistoryReport| r.join.is_some() || ensemble.member(r.server).is_some() || has_yielded_to(r);
+    let is_member = |r: &HistoryReport| r.join.is_some() || ensemble.member(r.server).is_some() || is_other_side(r);
     if let Some(non_member) = reports.iter().find(|r| !is_member(r)) {
         return Err(Failure::new(format!("server {} is not a member of this ensemble", non_member.server))
             .hint("name only members with --admin"));
@@ -157,8 +159,8 @@ pub(super) fn plan(reports: &[&HistoryReport], chosen: Option<Sid>) -> Outcome<O
             format!("the voters whose admin servers respond are not a quorum; no response from {}", list(&absent));
         return Err(Failure::new(text).hint(
             "start them, with empty disks if need be, and name their admin ports with --admin; if they run but their \
-             admin ports cannot be reached, stop each server and run `quorate members resolve ZOO.CFG --keep ID` on \
-             it; if only one server is left for good, use `quorate members force`",
+             admin ports cannot be reached, run `quorate members resolve ZOO.CFG --keep ID` on the server to \
+             keep; if only one server is left for good, use `quorate members force`",
         ));
     }
     let has_moved = |r: &HistoryReport| r.join.as_ref().is_some_and(|join| join.voters.is_empty()) && has_data(r);
@@ -168,8 +170,11 @@ pub(super) fn plan(reports: &[&HistoryReport], chosen: Option<Sid>) -> Outcome<O
         return Err(Failure::new(format!("too many voters are not at the addresses that server {keep} knows"))
             .hint(format!("stop server {keep}, and run `quorate members force` on it; the others then follow it")));
     }
-    let kept_is_stuck =
-        takes_over || kept.history.health != Health::Intact || kept.history.awaits.is_some() || kept.is_in_conflict();
+    let kept_is_stuck = takes_over
+        || kept.history.health != Health::Intact
+        || kept.history.awaits.is_some()
+        || kept.is_in_conflict()
+        || kept.history.is_in_doubt;
     if set_aside.is_empty() && (kept.in_quorum || !kept_is_stuck) {
         return Ok(None);
     }

@@ -112,7 +112,7 @@ impl<'p> Lane<'p> {
                         self.links.remove(link);
                         self.wire.released(link.0);
                     }
-                    LinkEvent::Proved { .. } | LinkEvent::Drained(_) => {}
+                    LinkEvent::Proved { .. } | LinkEvent::Drained(_) | LinkEvent::Refused => {}
                 }
                 self.flush_messages();
             }

@@ -19,7 +19,7 @@ use std::collections::VecDeque;
 
 use quorate_core::Peer;
 use quorate_core::error::DiskError;
-use quorate_core::event::{Action, Dir, DiskOp, DiskReply, Event, FileName, Halt, Health, Input, Lane};
+use quorate_core::event::{Action, Dir, DiskOp, DiskReply, Event, FileName, Halt, Health, Input, Lane, Role};
 use quorate_core::ids::{DiskOpId, Millis, Zxid};
 
 use super::{Rulebook, Step, rules};
@@ -110,7 +110,7 @@ impl Kind {
             (Dir::Side, "state" | "state.tmp") => Self::State,
             (Dir::Side, "lineage" | "lineage.tmp") => Self::Lineage,
             (Dir::Side, "lineage-provenance" | "lineage-provenance.tmp") => Self::Provenance,
-            (Dir::Base, _) | (Dir::Side, "replaced") => Self::Marker,
+            (Dir::Base, _) => Self::Marker,
             (Dir::Data, "own-snapshot.tmp") => Self::OwnSnapshot,
             (Dir::Data, "incoming-snapshot.tmp") => Self::IncomingSnapshot,
             (Dir::Data, name) if name.starts_with("snapshot.") => Self::Snapshot,
@@ -188,6 +188,11 @@ impl<'a> Scene<'a> {
     fn snapshots(&self) -> impl Iterator<Item = (Zxid, &'a str)> + use<'a> {
         self.disk.names(Dir::Data).filter_map(|name| Some((formats::snapshot_zxid(name)?, name)))
     }
+}
+
+/// Returns whether a standalone server has found damage, and waits.
+fn awaits_files(peer: &Peer) -> bool {
+    peer.election().is_none() && peer.role() == Role::Recovering && peer.next_deadline().is_some()
 }
 
 fn log_file(first: Zxid) -> FileName {
@@ -352,6 +357,7 @@ impl Shadow {
                 self.recovery.iter_mut().for_each(|recovery| recovery.digest = digest);
             }
             Event::DigestMismatch { .. } => self.lineage.has_diverged = true,
+            Event::Error(ref why) if awaits_files(scene.peer) => self.refuses_to_start(scene, why),
             _ if self.recovery.is_some() => {}
             Event::Logged { zxid, .. } if self.has_unreported_log() => self.reports_installed(scene, zxid),
             Event::Durable(zxid) if self.has_unreported_log() => self.reports_installed_end(scene, zxid),

@@ -22,6 +22,11 @@ pub(super) fn generate(seed: u64) -> RunSpec {
     spec.checks.core = HealedQuorum::All;
     (spec.faults.swarm, spec.faults.hostile, spec.faults.restart_after_healing) = (false, false, false);
     spec.settings.operator_mishaps = Some(s.between(1, 3) as i64);
-    spec.settings.resumes_checks = Some(true);
+    if s.permille(600) {
+        // An old log matters only while no snapshot covers it.
+        (spec.settings.volume_accidents, spec.timing.snap_count) = (Some(true), s.log_between(50, 5000));
+    } else {
+        spec.settings.resumes_checks = Some(true);
+    }
     spec
 }

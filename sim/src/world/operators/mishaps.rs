@@ -1,11 +1,13 @@
 //! Runs in which an operator has two sites, and mixes up their volumes and names.
 //!
-//! The operator takes a step when both sites are as it wants them. After a mishap it only watches, and the run ends if
-//! the servers do not recover by themselves.
+//! The operator takes a step when both sites are as it wants them. After a mishap it only watches. If the servers do
+//! not recover by themselves, the run ends, after one `quorate members resolve` if the mishap was an accident of volumes.
 
+mod accidents;
 pub(crate) mod plan;
 mod site;
 mod steps;
+pub(crate) mod volumes;
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -47,11 +49,26 @@ pub(crate) struct Mishap {
     pub(crate) owed: Option<u64>,
     /// The number of the first write since the volumes were copied.
     pub(crate) first_write: u64,
+    /// The writes that the site has acknowledged before, and the last one that is still on one of its volumes.
+    pub(crate) acknowledged: Vec<u64>,
+    pub(crate) stored: Option<u64>,
+    /// Whether an external size was too small at first.
+    pub(crate) has_wrong_size: bool,
+    /// The machine whose history the operator has kept, because the site waited.
+    pub(crate) resolved: Option<usize>,
 }
 
 impl Mishap {
     pub(crate) fn has_own_volume(&self, n: usize) -> bool {
-        self.restarts.iter().all(|it| it.machine != n || it.volume == Volume::Own)
+        self.volume(n) == Volume::Own
+    }
+
+    pub(crate) fn restart(&self, n: usize) -> Option<&Restart> {
+        self.restarts.iter().find(|it| it.machine == n)
+    }
+
+    pub(crate) fn volume(&self, n: usize) -> Volume {
+        self.restart(n).map_or(Volume::Own, |it| it.volume)
     }
 }
 
@@ -69,6 +86,16 @@ pub(crate) struct Fleet {
     wrong_names: Vec<(usize, Micros)>,
     size_one_until: Micros,
     earlier_volumes: Vec<SimDisk>,
+    backups: Vec<SimDisk>,
+    /// The volumes that are not mounted, each with its machine and the time of its return.
+    pub(crate) unmounted: Vec<(usize, SimDisk, Micros)>,
+    silent_until: Option<Micros>,
+    /// A voter of the main site that is down on purpose.
+    stopped: Option<usize>,
+    installed_size: usize,
+    has_accidents: bool,
+    /// The number of writes that had been sent at the last step.
+    writes_at_step: u64,
     /// Whether the main site must not get a znode yet.
     is_trial: bool,
     errands: Vec<Errand>,
@@ -82,7 +109,8 @@ impl Fleet {
     pub(super) fn new(spec: &RunSpec) -> Option<Box<Self>> {
         let mishaps = spec.settings.operator_mishaps.filter(|_| spec.suits_operator(NEIGHBOUR.end))?;
         let mut stream = Stream::new(spec.seed, Purpose::Join, 4);
-        let plan = plan::draw(&mut stream, mishaps);
+        let has_accidents = spec.settings.volume_accidents == Some(true);
+        let plan = if has_accidents { accidents::draw(&mut stream, mishaps) } else { plan::draw(&mut stream, mishaps) };
         Some(Box::new(Self {
             sites: [MAIN, NEIGHBOUR].map(Site::new),
             files: vec![None; NEIGHBOUR.end],
@@ -93,6 +121,13 @@ impl Fleet {
             wrong_names: Vec::new(),
             size_one_until: 0,
             earlier_volumes: Vec::new(),
+            backups: Vec::new(),
+            unmounted: Vec::new(),
+            silent_until: None,
+            stopped: None,
+            installed_size: 0,
+            has_accidents,
+            writes_at_step: 0,
             is_trial: plan.has_trial,
             errands: Vec::new(),
             writes: 0,
@@ -109,12 +144,6 @@ impl Fleet {
         &self.sites[usize::from(NEIGHBOUR.contains(&n))]
     }
 
-    /// Returns how many voters the file of machine `n` asks for. A list does not follow a resize.
-    pub(crate) fn listed(&self, n: usize) -> usize {
-        let list = self.files[n].as_ref().filter(|file| file.deployment == Deployment::List);
-        list.map_or(self.site_of(n).voters.len(), |file| file.lines.members.len())
-    }
-
     pub(in crate::world) fn configure(&mut self, n: usize, cfg: &mut PeerConfig) {
         self.files[n].iter_mut().for_each(|file| file.configure(cfg));
     }
@@ -126,14 +155,20 @@ impl Fleet {
         }
     }
 
-    /// Returns the servers that must recover from the mishap by themselves: those with their own volumes, if they are a
-    /// majority, and those on copies that have server lines of their own.
+    /// Returns the servers that must recover from the mishap by themselves: those with their own volumes and lines, if
+    /// they are a majority, and those on copies that have server lines for the same voters.
     pub(crate) fn due(&self, mishap: &Mishap) -> Vec<usize> {
         let site = &self.sites[mishap.site];
         if mishap.site == 1 {
-            return if site.deployment.joins() { Vec::new() } else { site.voters.clone() };
+            let has_same_voters = site.voters.len() == self.sites[0].voters.len();
+            return if has_same_voters && !site.deployment.joins() { site.voters.clone() } else { Vec::new() };
         }
-        let own: Vec<usize> = site.voters.iter().copied().filter(|n| mishap.has_own_volume(*n)).collect();
+        let is_own = |n: &usize| {
+            let has_own_lines =
+                site.deployment != Deployment::Reconfig || mishap.restart(*n).is_none_or(|it| !it.has_outdated_lines);
+            has_own_lines && matches!(mishap.volume(*n), Volume::Own | Volume::Unmounted(_))
+        };
+        let own: Vec<usize> = site.voters.iter().copied().filter(is_own).collect();
         if 2 * own.len() > site.voters.len() { own } else { Vec::new() }
     }
 }
@@ -158,19 +193,27 @@ impl World<'_> {
     fn is_as_desired(&self, n: usize) -> bool {
         let site = self.fleet().site_of(n);
         let desired: Vec<_> = site.voters.iter().map(|n| site.sid(*n)).collect();
-        self.is_ready(n) && self.nodes[n].server().is_some_and(|peer| voters(peer) == desired)
+        self.is_ready(n)
+            && self.nodes[n]
+                .server()
+                .is_some_and(|peer| site.deployment == Deployment::Standalone || voters(peer) == desired)
+    }
+
+    /// Returns the voters of the main site that are meant to run.
+    fn running_voters(&self) -> impl Iterator<Item = usize> {
+        self.fleet().sites[0].voters.iter().copied().filter(|n| self.fleet().stopped != Some(*n))
     }
 
     fn is_everywhere(&self, write: u64) -> bool {
-        self.fleet().sites[0].voters.iter().all(|n| self.nodes[*n].server().is_some_and(|peer| has_write(peer, write)))
+        self.running_voters().all(|n| self.nodes[n].server().is_some_and(|peer| has_write(peer, write)))
     }
 
     /// Returns whether the main site is one ensemble of the desired voters, and has had time for a write.
     pub(crate) fn is_main_site_complete(&self) -> bool {
-        let Fleet { sites: [main, _], is_trial, .. } = self.fleet();
-        let has_write =
-            *is_trial || main.voters.is_empty() || main.writes.last().is_some_and(|it| self.is_everywhere(*it));
-        has_write && main.voters.iter().all(|n| self.is_as_desired(*n))
+        let Fleet { sites: [main, _], is_trial, has_accidents, writes_at_step, .. } = self.fleet();
+        let is_done = |write: &u64| self.is_everywhere(*write) && (!has_accidents || write > writes_at_step);
+        let has_write = *is_trial || main.voters.is_empty() || main.writes.last().is_some_and(is_done);
+        has_write && self.running_voters().all(|n| self.is_as_desired(n))
     }
 
     /// Lets the operator look at the servers and act. It is called a few times per tick.
@@ -181,14 +224,16 @@ impl World<'_> {
         let healed: Vec<_> = fleet.wrong_names.extract_if(.., |(_, until)| *until <= now).collect();
         healed.into_iter().for_each(|(n, _)| self.heal_name_service(n));
         self.queue.push(now + pause, SimEvent::Scale);
+        self.end_accidents();
         self.tell_sizes();
         self.run_fleet_errands();
         if let Some(mishap) = &self.fleet().mishap {
             let has_recovered = self.is_main_site_complete() || !self.fleet().due(mishap).is_empty();
             let is_back = has_recovered && self.fleet().due(mishap).into_iter().all(|n| self.is_ready(n));
             let is_last = now > mishap.calm_at + self.ticks(WATCH_TICKS[usize::from(!is_back)]);
+            let may_resolve = self.fleet().has_accidents && mishap.resolved.is_none();
             self.show(&Moment::Surveyed { is_last });
-            if is_last {
+            if is_last && !(may_resolve && self.accept_loss()) {
                 self.end_mishap();
             }
         } else if self.is_main_site_complete() && now >= self.fleet().stepped_at + tick {
@@ -204,7 +249,8 @@ impl World<'_> {
     fn take_next_step(&mut self) {
         let fleet = self.fleet();
         let spare: Vec<usize> = MAIN.filter(|n| !fleet.sites[0].voters.contains(n)).collect();
-        let is_neighbour_due = fleet.steps.front().is_some_and(|step| matches!(step, Step::Install { site: 0, .. }));
+        let is_neighbour_due = !fleet.has_accidents
+            && fleet.steps.front().is_some_and(|step| matches!(step, Step::Install { site: 0, .. }));
         if is_neighbour_due
             && !fleet.sites[1].voters.iter().all(|n| self.is_ready(*n) && !fleet.sites[1].writes.is_empty())
         {
@@ -226,8 +272,14 @@ impl World<'_> {
 
     /// Goes on only if the mishap has left the main site its own data on every server.
     fn end_mishap(&mut self) {
-        let owed = self.fleet_mut().mishap.take().and_then(|mishap| mishap.owed);
-        self.fleet_mut().stepped_at = self.now;
+        let mishap = self.fleet_mut().mishap.take().filter(|mishap| mishap.resolved.is_none());
+        let is_whole = |mishap: &Mishap| {
+            !self.fleet().has_accidents || mishap.acknowledged.iter().all(|it| self.is_everywhere(*it))
+        };
+        let owed = mishap.filter(is_whole).and_then(|mishap| mishap.owed);
+        // Empty servers may have acknowledged writes in an ensemble of their own.
+        let writes = self.fleet().sites[0].writes.iter().copied().filter(|it| self.is_everywhere(*it)).collect();
+        (self.fleet_mut().sites[0].writes, self.fleet_mut().stepped_at) = (writes, self.now);
         if !owed.is_some_and(|write| self.is_everywhere(write))
             || !self.fleet().sites[0].voters.iter().all(|n| self.is_as_desired(*n))
         {
@@ -292,7 +344,9 @@ impl World<'_> {
         match (site.deployment, is_size_right) {
             (_, Some(false)) => Some(set_size),
             _ if self.is_as_desired(n) => None,
-            (Deployment::Lines | Deployment::External, _) | (Deployment::List, Some(true)) => None,
+            (Deployment::Lines | Deployment::Standalone | Deployment::External, _) | (Deployment::List, Some(true)) => {
+                None
+            }
             (Deployment::List, None) if site.is_resized_by_size => Some(set_size),
             // As `members add` does, wait until the new servers are in sync.
             _ if !site.voters.iter().all(|n| self.serves(*n)) => None,

@@ -64,6 +64,8 @@ pub(crate) struct Site {
     steps_left: i64,
     /// How long the operator watches a server wait before following its advice.
     reaction_time: Micros,
+    /// The only voter that has kept its disk, until the ensemble is complete again.
+    survivor: Option<usize>,
     errands: Vec<Errand>,
     /// The number of writes that have been sent.
     writes: u64,
@@ -89,6 +91,7 @@ impl Site {
             plan,
             steps_left,
             reaction_time: stream.between(2, 12) * spec.timing.tick_ms.unsigned_abs() * 1000,
+            survivor: None,
             errands: Vec::new(),
             writes: 0,
             owed: Vec::new(),
@@ -150,7 +153,7 @@ impl World<'_> {
         self.follow_advice();
         if self.incomplete().is_none() {
             let site = self.site_mut();
-            site.fewest_voters = site.size;
+            (site.fewest_voters, site.survivor) = (site.size, None);
             self.take_step();
         }
     }

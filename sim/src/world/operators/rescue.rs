@@ -4,13 +4,14 @@
 //! A real operator risks losing writes with these steps. The simulated one knows which servers have the committed
 //! transactions, and acts only when nothing can be lost.
 
-use quorate_core::event::{Dir, Event, FileName};
+use quorate_core::event::{AdminCommand, Dir, Event, FileName, Health, Input, Resolution};
 use quorate_core::ids::Zxid;
 
 use crate::check::case::Case;
 use crate::check::observe::Down;
 use crate::spec::Fault;
 use crate::world::World;
+use crate::world::node::Node;
 
 /// The operator's knowledge of the run, and the steps already taken.
 #[derive(Debug, Default)]
@@ -18,6 +19,7 @@ pub(in crate::world) struct Rescuer {
     /// The highest committed zxid.
     committed: Zxid,
     has_initialised: bool,
+    has_resolved: bool,
 }
 
 impl Rescuer {
@@ -31,7 +33,8 @@ impl Rescuer {
 impl World<'_> {
     /// Takes the operator's next recovery step and heals the quorum again. Returns whether a step was possible.
     pub(in crate::world) fn call_operator(&mut self) -> bool {
-        let has_acted = self.spec.checks.operator && (self.initialise_empty_servers() || self.replace_damaged_disk());
+        let has_acted = self.spec.checks.operator
+            && (self.initialise_empty_servers() || self.replace_damaged_disk() || self.keep_complete_history());
         if has_acted {
             self.heal_servers(self.progress.healed.clone());
         }
@@ -55,14 +58,34 @@ impl World<'_> {
         true
     }
 
+    /// Returns the healed voter with the newest history, if it has all committed transactions.
+    fn complete_voter(&self) -> Option<usize> {
+        let may_lead = |n: &usize| {
+            !self.has_damaged_disk(*n) && self.voters.group_and_weight(*n).is_some_and(|(_, weight)| weight > 0)
+        };
+        let durable = |n: &usize| self.nodes[*n].ground_truth.durable;
+        let newest = self.progress.healed.iter().copied().filter(may_lead).max_by_key(durable);
+        newest.filter(|n| durable(n) >= self.operators.rescuer.committed)
+    }
+
+    /// Runs `quorate members resolve` for a voter that has all committed transactions, because the others cannot know.
+    fn keep_complete_history(&mut self) -> bool {
+        let Some(n) = self.complete_voter().filter(|_| !self.operators.rescuer.has_resolved) else { return false };
+        self.operators.rescuer.has_resolved = true;
+        let is_doubtful = |node: &Node| node.server().is_some_and(|it| it.history_status().health == Health::Doubtful);
+        if self.nodes.iter().any(is_doubtful) {
+            self.suspend_checks("an operator's resolution sets a copy aside");
+        }
+        self.journal.note_of(n, format_args!("an operator runs members resolve, and keeps this history"));
+        self.triggers.reach(Case::OperatorAcceptsLoss);
+        self.step(n, Input::Admin(AdminCommand::Resolve(Resolution::Keep)));
+        true
+    }
+
     /// Replaces one corrupt disk with an empty one, preferring a voter's, if another voter has all committed
     /// transactions.
     fn replace_damaged_disk(&mut self) -> bool {
         let voters = &self.voters;
-        let may_lead =
-            |n: usize| !self.has_damaged_disk(n) && voters.group_and_weight(n).is_some_and(|(_, weight)| weight > 0);
-        let has_all =
-            |n: &usize| may_lead(*n) && self.nodes[*n].ground_truth.durable >= self.operators.rescuer.committed;
         let damaged = self
             .progress
             .healed
@@ -70,7 +93,7 @@ impl World<'_> {
             .copied()
             .filter(|n| self.has_damaged_disk(*n) && !self.nodes[*n].ground_truth.wiped);
         let Some(n) = damaged.min_by_key(|n| voters.group_and_weight(*n).is_none()) else { return false };
-        if !self.progress.healed.iter().any(has_all) {
+        if self.complete_voter().is_none() {
             return false;
         }
         self.triggers.reach(Case::OperatorReplacesDisk);

@@ -191,7 +191,7 @@ impl Leader {
                         self.remove(i);
                         self.news.has_lost_link = true;
                     }
-                    LinkEvent::Opened { .. } | LinkEvent::Proved { .. } => {}
+                    LinkEvent::Opened { .. } | LinkEvent::Proved { .. } | LinkEvent::Refused => {}
                 }
             }
             Input::Admin(AdminCommand::HandOver(to)) => self.news.transfer_requests.push(to),

@@ -143,7 +143,12 @@ impl Ballots {
         let members = peer.config().ensemble.as_ref().filter(|members| self.voters[n].version == Some(members.version));
         let may_lead = members.is_some_and(|members| weight_in(members, me) > 0);
         if may_lead && status.awaits.is_none() && !peer.config().knobs.has(Knob::ArbitraryVoteOrder) {
-            rulebook.require(Rule::VoteCoversOwn, history >= (status.current_epoch, peer.logged_zxid()), happened);
+            let is_same = status.health == Health::Damaged && history.1 == peer.logged_zxid();
+            rulebook.require(
+                Rule::VoteCoversOwn,
+                is_same || history >= (status.current_epoch, peer.logged_zxid()),
+                happened,
+            );
             let is_worse = before.is_some_and(|(round, earlier)| round == ballot.round && history < earlier);
             rulebook.require(Rule::VoteNeverWorse, !is_worse, happened);
         }

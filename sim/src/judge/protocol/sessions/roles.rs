@@ -271,7 +271,11 @@ impl Roles {
         {
             let history = cx.peer.history_status();
             let is_joining = cx.world.spec.joins() && history.health == Health::Empty;
-            let is_in_doubt = !cx.peer.conflicts(cx.clock()).is_empty() || history.awaits.is_some() || is_joining;
+            let is_in_doubt = !cx.peer.conflicts(cx.clock()).is_empty()
+                || history.awaits.is_some()
+                || is_joining
+                || history.is_in_doubt
+                || history.health == Health::Damaged;
             cx.rulebook.require(Rule::ReadOnly, is_in_doubt, || "the server does not enter read-only mode".into());
         }
     }

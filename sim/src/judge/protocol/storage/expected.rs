@@ -268,7 +268,8 @@ impl Metadata {
         }
         let mut mark = image.small(disk, Dir::Side, "watermark").and_then(Mark::newest);
         let is_marked = mark.is_some_and(|mark| mark.place.zxid > Zxid::ZERO);
-        let is_emptied = !has_history && files == [None; 4] && record.is_some_and(|r| had_files(r) || is_marked);
+        let is_reset = !has_history && image.has(Dir::Base, "initialize");
+        let is_emptied = is_reset && record.is_some_and(|r| had_files(r) || is_marked);
         if is_emptied {
             (state, current) = (State { accepted, ids: state.ids, is_fresh: true, ..State::default() }, Some(0));
             mark = mark.map(|mark| Mark { place: Place::default(), committed: Zxid::ZERO, ..mark });
@@ -339,7 +340,8 @@ pub(super) fn expected(image: &Image, disk: &SimDisk, config: &PeerConfig) -> Ex
         state.current = state.current.max(epoch);
     }
     state.accepted = state.accepted.max(state.current).max(epoch);
-    scan.is_damaged |= meta.is_untrusted || epoch > state.current;
+    let is_contradicted = meta.is_untrusted || epoch > state.current;
+    scan.is_damaged |= is_contradicted;
     if base.is_some() && !(meta.record.is_some() && meta.is_own()) {
         state.log_start = snapshots[0].0;
     }
@@ -359,7 +361,6 @@ pub(super) fn expected(image: &Image, disk: &SimDisk, config: &PeerConfig) -> Ex
     if has_nothing && state.trust == Trust::Unknown && image.has(Dir::Base, "initialize") {
         state.trust = Trust::Trusted;
     }
-    state.is_fresh = base.is_none() && state.trust != Trust::Damaged && (!has_history || state.is_fresh);
     let health = match state.trust {
         Trust::Damaged => Health::Damaged,
         Trust::Doubtful => Health::Doubtful,
@@ -367,9 +368,14 @@ pub(super) fn expected(image: &Image, disk: &SimDisk, config: &PeerConfig) -> Ex
         Trust::Unknown if has_nothing => Health::Empty,
         Trust::Unknown | Trust::Trusted => Health::Intact,
     };
-    if !is_member && (scan.is_damaged || (health == Health::Damaged && state.trust != Trust::Damaged)) {
+    if !is_member && health == Health::Damaged {
         return Expected::Refuses;
     }
+    // Each recovery finds such a loss again, until the files are back.
+    let is_visible = scan.is_damaged && meta.is_own() && meta.record.is_some() && !is_contradicted && !has_lost_mark;
+    state.trust = if is_visible { recorded } else { state.trust };
+    let starts_empty = state.is_fresh || !(has_history || is_visible);
+    state.is_fresh = base.is_none() && state.trust != Trust::Damaged && starts_empty;
     let unreadable = unreadable.iter().map(|(_, file)| (*file).clone()).collect();
     let (newest_log, mark, is_own) = (logs.last().map(|(first, _)| *first), meta.mark, meta.is_own());
     Expected::Reports(Box::new(Report { snapshot, unreadable, newest_log, scan, health, state, mark, is_own }))

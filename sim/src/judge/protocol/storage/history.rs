@@ -1,7 +1,7 @@
 //! Lineages, claims and branches as docs/recovery.md defines them. This shares no logic with `core`.
 
 use quorate_core::ids::{Epoch, Position, Zxid};
-use quorate_core::lineage::{Claim, FORCED_EPOCH_GAP, Verdict};
+use quorate_core::lineage::{Claim, FORCED_EPOCH_GAP, RESOLVED_EPOCH_GAP, Verdict};
 
 use crate::disk::formats::Fields;
 
@@ -108,14 +108,19 @@ impl Epochs {
     /// Returns the verdict that the epochs alone give. `leading` is the epoch of an established leader.
     pub(super) fn verdict(&self, Claim { committed, logged }: Claim, leading: Option<Epoch>) -> Verdict {
         let agreements = [committed, logged].map(|at| self.agrees(at));
-        let epochs = || self.ends.iter().map(|end| end.zxid.epoch()).chain(leading);
-        let before = epochs().filter(|epoch| *epoch <= committed.zxid.epoch()).max();
-        let gap = before.zip(epochs().find(|epoch| *epoch > committed.zxid.epoch()));
+        let skips = |at: Position, least: Epoch| {
+            let is_restore =
+                self.first_known == 0 && self.ends.first().is_some_and(|it| it.zxid.epoch() >= FORCED_EPOCH_GAP);
+            let before = self.ends.iter().skip(is_restore.into()).rfind(|end| end.zxid.epoch() <= at.zxid.epoch());
+            let after = self.ends.iter().map(|end| end.zxid.epoch()).chain(leading).find(|it| *it > at.zxid.epoch());
+            before.zip(after).is_some_and(|(before, after)| after - before.zxid.epoch() >= least)
+        };
         let has_other_leader = leading.is_some_and(|epoch| epoch <= logged.zxid.epoch()) && self.lacks(logged);
-        match (self.lacks(committed), gap) {
+        match self.lacks(committed) {
             _ if agreements.contains(&Some(false)) || has_other_leader => Verdict::Missing,
-            (true, Some((before, after))) if after - before >= FORCED_EPOCH_GAP => Verdict::LossAccepted,
-            (true, _) => Verdict::Missing,
+            true if skips(committed, FORCED_EPOCH_GAP) => Verdict::LossAccepted,
+            true => Verdict::Missing,
+            _ if self.lacks(logged) && skips(logged, RESOLVED_EPOCH_GAP) => Verdict::LossAccepted,
             _ if agreements.contains(&Some(true)) || logged.zxid == Zxid::ZERO => Verdict::Proved,
             _ => Verdict::Unknown,
         }

@@ -2,7 +2,7 @@
 
 use quorate_core::event::{Dir, DiskOp, Event, Health, Lane, Role};
 use quorate_core::ids::{Epoch, LinkId, Position, Zxid};
-use quorate_core::lineage::{Claim, FORCED_EPOCH_GAP, Lineage, Verdict};
+use quorate_core::lineage::{Claim, FORCED_EPOCH_GAP, Lineage, RESOLVED_EPOCH_GAP, Verdict};
 use quorate_core::mutant::Mutants;
 use quorate_core::wire::packet::kind;
 
@@ -246,6 +246,9 @@ impl Lineages {
             let is_known = history.unconfirmed.is_none() || loaded == Some(*snapshot);
             report.is_own && last > Zxid::ZERO && is_known && ids.is_some_and(|ids| reserved.contains(&ids))
         });
+        // A standalone server leaves the epoch whose later zxids an operator has given up.
+        let has_new_epoch = report.state.accepted >= last.epoch() + RESOLVED_EPOCH_GAP;
+        let next = if has_new_epoch { Zxid::new(report.state.accepted, 1) } else { last.next() };
         let is_right = if let Some((.., mut expected)) = current {
             let is_unmarked = loaded.is_some() && report.mark.unwrap_or_default().place.zxid <= base;
             let unmarked = report.newest_log.filter(|first| is_unmarked && *first > base).unwrap_or_default();
@@ -254,11 +257,11 @@ impl Lineages {
                 let checksums = history.checksum(scene, start.zxid).zip(start.origin);
                 start.zxid <= last && checksums.is_none_or(|(actual, stored)| actual == stored)
             });
-            expected.starts.extend((!scene.is_member()).then_some(Position { zxid: last.next(), origin: None }));
+            expected.starts.extend((!scene.is_member()).then_some(Position { zxid: next, origin: None }));
             self.branches.matches(&expected)
         } else {
             let is_confirmed =
-                |start: &Position| history.records.contains(start) || (start.zxid == last.next() && !scene.is_member());
+                |start: &Position| history.records.contains(start) || (start.zxid == next && !scene.is_member());
             self.branches.recorded_after == last && self.branches.starts.iter().all(is_confirmed)
         };
         scene.rulebook.require(Rule::Provenance, is_right, || format!("recovery to {last} stores {:?}", self.branches));
@@ -476,7 +479,8 @@ impl Shadow {
                 own.admissions.clear();
                 let (status, health) = (scene.peer.history_status(), self.health);
                 let happened = || format!("a {health:?} server votes as {:?}", status.health);
-                scene.rulebook.require(Rule::HealthKept, Some(status.health) == health, happened);
+                let is_right = Some(status.health) == health || (own.has_diverged && status.health == Health::Damaged);
+                scene.rulebook.require(Rule::HealthKept, is_right, happened);
                 own.history.iter().for_each(|history| check_lineage(scene, &history.epochs, &status.lineage));
             }
             _ => {}

@@ -110,10 +110,7 @@ impl Shadow {
     }
 
     pub(super) fn refuses_to_start(&mut self, scene: &mut Scene<'_>, why: &str) {
-        let must_refuse = match &mut self.recovery {
-            Some(recovery) => matches!(recovery.expected(scene), Expected::Refuses),
-            None => self.health == Some(Health::Damaged) && !scene.is_member(),
-        };
+        let must_refuse = self.recovery.as_mut().is_some_and(|it| matches!(it.expected(scene), Expected::Refuses));
         scene.rulebook.require(Rule::RecoveryRefuses, must_refuse, || format!("the server stops: {why}"));
     }
 

@@ -11,7 +11,7 @@ use quorate_core::disk::resolution_file;
 use quorate_core::event::{Action, Dir, DiskOp, Event, FileName, Health, Input, Outbox, Resolution};
 use quorate_core::ids::{Position, Sid, Zxid};
 
-use super::{Rule, Scene, Shadow, log_file};
+use super::{Rule, Scene, Shadow, awaits_files, log_file};
 use crate::base::rng::{Purpose, Stream};
 use crate::disk::SimDisk;
 use crate::disk::formats::{self, LOG_HEADER};
@@ -242,6 +242,7 @@ impl Trial<'_> {
                         return Some((*last_logged, *health));
                     }
                     Action::Halt(_) => return None,
+                    Action::Event(Event::Error(_)) if awaits_files(&peer) => return None,
                     _ => {}
                 }
             }

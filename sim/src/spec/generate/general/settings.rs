@@ -110,7 +110,7 @@ fn value(setting: Setting, kind: Kind, spec: &RunSpec, before: &RunSettings, s: 
         S::JoinEvictions => (spec.joins(), 500, OneOf(&[30, 100, 200])),
         S::JoinLostDisks => (spec.joins(), 600, OneOf(&[30, 100, 300])),
         // Those runs are drawn apart.
-        S::OperatorSteps | S::OperatorMishaps => return None,
+        S::OperatorSteps | S::OperatorMishaps | S::VolumeAccidents => return None,
         S::SkipAcl => (!top.reconfig, 70, ON),
         S::EagerAclCheck => (true, 250, ON),
         S::DigestAuth => (faulty && !top.super_digest && !top.enforced_auth, 150, OFF),

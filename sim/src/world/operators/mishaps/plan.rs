@@ -6,7 +6,7 @@ use super::{MAIN, NEIGHBOUR};
 use crate::base::rng::Stream;
 
 /// The longest time for which a name is wrong or a start is late.
-const MAX_DELAY_TICKS: u64 = 20;
+pub(super) const MAX_DELAY_TICKS: u64 = 20;
 
 /// What `zoo.cfg` says about the members.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -18,13 +18,19 @@ pub(crate) enum Deployment {
     List,
     /// `--join` with a size from outside.
     External,
+    Standalone,
 }
 
-const DEPLOYMENTS: [Deployment; 4] = [Deployment::Lines, Deployment::Reconfig, Deployment::List, Deployment::External];
+pub(super) const DEPLOYMENTS: [Deployment; 4] =
+    [Deployment::Lines, Deployment::Reconfig, Deployment::List, Deployment::External];
 
 impl Deployment {
     pub(crate) const fn joins(self) -> bool {
         matches!(self, Self::List | Self::External)
+    }
+
+    pub(crate) const fn is_fixed(self) -> bool {
+        matches!(self, Self::Lines | Self::Standalone)
     }
 }
 
@@ -37,6 +43,30 @@ pub(crate) enum Volume {
     Earlier,
     /// A copy from a running server of the other site.
     Copied,
+    /// Its own, as it was at an earlier step.
+    Older,
+    /// Its own, with the `version-2` of an earlier step.
+    OlderFiles,
+    /// A copy of its own that has ended after a share of the files, per thousand. It may overwrite an older one.
+    CutShort {
+        share: u64,
+        is_second_pass: bool,
+    },
+    /// Its own, without one of the older logs.
+    WithoutLog(usize),
+    /// An empty one, until its own is mounted after this many ticks.
+    Unmounted(u64),
+}
+
+impl Volume {
+    pub(crate) const fn is_empty(self) -> bool {
+        matches!(self, Self::Empty | Self::Unmounted(_))
+    }
+
+    /// Returns whether the volume is whole, and has another history or less of it.
+    pub(crate) const fn is_set_back(self) -> bool {
+        matches!(self, Self::Earlier | Self::Copied | Self::Older)
+    }
 }
 
 /// What happens to one machine in a mishap.
@@ -48,6 +78,17 @@ pub(crate) struct Restart {
     /// The machine to which each name leads at first, if any.
     pub(crate) names: Vec<Option<usize>>,
     pub(super) wrong_ticks: u64,
+    /// The ticks after the start for which only the machines that are cut off too can be reached.
+    pub(crate) silent_ticks: u64,
+    /// Whether the server lines come from the template of the installation, which spells the hosts differently.
+    pub(crate) has_outdated_lines: bool,
+}
+
+impl Restart {
+    pub(super) const fn plain(machine: usize, volume: Volume) -> Self {
+        let (late_ticks, wrong_ticks, silent_ticks) = (0, 0, 0);
+        Self { machine, volume, late_ticks, names: Vec::new(), wrong_ticks, silent_ticks, has_outdated_lines: false }
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -64,6 +105,14 @@ pub(super) enum Step {
     Mishap { restarts: Vec<Restart>, ticks_at_one: u64 },
     /// The neighbour starts again, on copies of the main site's volumes.
     Copy { deployment: Deployment, restarts: Vec<Restart> },
+    /// The operator copies the volumes of the main site while it runs.
+    BackUp,
+    /// All servers of the main site restart, which begins a new epoch and a new log.
+    Reboot,
+    /// This server of the main site stays down until the next mishap, and misses writes.
+    Stop(usize),
+    /// The main site is to grow to this size, onto machines that still have the volumes of an earlier installation.
+    GrowOntoOldVolumes(usize),
 }
 
 /// The steps of a run.
@@ -74,7 +123,7 @@ pub(super) struct Plan {
     pub(super) has_trial: bool,
 }
 
-fn one_of<T: Copy>(s: &mut Stream, values: &[T]) -> T {
+pub(super) fn one_of<T: Copy>(s: &mut Stream, values: &[T]) -> T {
     values[s.index(values.len())]
 }
 
@@ -134,5 +183,5 @@ fn restart(s: &mut Stream, n: usize, volume: Volume, others: &[usize]) -> Restar
         true => Some(name),
         false => s.pick(others).filter(|_| s.permille(600)),
     });
-    Restart { machine: n, volume, late_ticks, names: names.collect(), wrong_ticks }
+    Restart { late_ticks, names: names.collect(), wrong_ticks, ..Restart::plain(n, volume) }
 }

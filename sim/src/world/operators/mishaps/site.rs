@@ -6,7 +6,6 @@ use std::sync::Arc;
 use quorate_core::config::{Configuration, Ensemble, Member, PeerConfig, SizeSource};
 use quorate_core::event::Port;
 use quorate_core::ids::Sid;
-use quorate_core::peer::bypasses;
 
 use super::plan::Deployment;
 use crate::base::names::{host_name, port_number};
@@ -59,7 +58,7 @@ impl Site {
 pub(crate) struct File {
     pub(crate) deployment: Deployment,
     /// The server lines, or the list of `--join`.
-    pub(super) lines: Arc<Configuration>,
+    pub(crate) lines: Arc<Configuration>,
     is_writable: bool,
     /// The version of the first members that the running server has reported.
     first_version: Option<i64>,
@@ -68,8 +67,8 @@ pub(crate) struct File {
 impl File {
     pub(super) fn configure(&mut self, cfg: &mut PeerConfig) {
         self.first_version = None;
-        (cfg.features.lone_voter, cfg.features.reconfig) = (true, self.deployment != Deployment::Lines);
-        cfg.ensemble = Some(self.lines.clone());
+        (cfg.features.lone_voter, cfg.features.reconfig) = (true, !self.deployment.is_fixed());
+        cfg.ensemble = (self.deployment != Deployment::Standalone).then(|| self.lines.clone());
         if self.deployment.joins() {
             setup::join(&self.lines, cfg);
         }
@@ -78,10 +77,16 @@ impl File {
         }
     }
 
+    /// Returns the file of a template for these lines, whose names lead to the same machines but are spelled differently.
+    pub(super) fn of_template(self, lines: &Ensemble) -> Self {
+        let text = lines.text().replace("=s", "=s0");
+        Self { lines: Configuration::read(text.into()).expect("valid server lines"), ..self }
+    }
+
     /// Writes the active members of the server `me`, as the real driver does.
     pub(super) fn rewrite(&mut self, me: Sid, active: Arc<Configuration>) {
         let is_first = *self.first_version.get_or_insert(active.version) == active.version;
-        let is_doubted = is_first && bypasses(me, &active, &self.lines);
+        let is_doubted = is_first && active.bypasses(me, self.lines.voters());
         if self.deployment == Deployment::Reconfig && self.is_writable && !is_doubted && active.member(me).is_some() {
             self.lines = active;
         }

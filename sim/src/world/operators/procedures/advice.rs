@@ -18,6 +18,7 @@ const fn machine_of(sid: Sid) -> usize {
 impl World<'_> {
     /// Follows the advice of each server that has been waiting for the same thing for a while.
     pub(super) fn follow_advice(&mut self) {
+        self.keep_survivor();
         for n in 0..self.nodes.len() {
             let (now, has_faults, node) = (self.now, !self.faults.over, &self.nodes[n]);
             let Some(peer) = node.server().filter(|_| !node.paused) else { continue };
@@ -38,6 +39,17 @@ impl World<'_> {
             } else if let Some(advice) = advice {
                 self.follow(advice);
             }
+        }
+    }
+
+    /// Runs `quorate members resolve` once the only voter with data asks for that.
+    fn keep_survivor(&mut self) {
+        let Some(n) = self.site().survivor else { return };
+        let node = &self.nodes[n];
+        let obstacle = node.server().filter(|_| !node.paused).and_then(|peer| peer.obstacle(node.clock.now(self.now)));
+        if obstacle.is_some_and(|text| text.contains(&format!("members resolve ZOO.CFG --keep {}", n + 1))) {
+            self.journal.note_of(n, format_args!("the operator runs members resolve, and keeps this history"));
+            self.step(n, Input::Admin(AdminCommand::Resolve(Resolution::Keep)));
         }
     }
 

@@ -136,6 +136,7 @@ impl World<'_> {
         // A quorum may have acknowledged a write without the servers that remain.
         if count > (order.len() - 1) / 2 {
             self.keep_only_writes_of(order[count]);
+            self.site_mut().survivor = (2 * count > order.len()).then_some(order[count]);
         }
         order[..count].iter().for_each(|n| self.empty_volume(*n));
     }

@@ -5,6 +5,7 @@ use quorate_core::event::{Health, Port};
 use quorate_core::ids::{Epoch, LinkId, Millis, Zxid};
 use quorate_core::lineage::Verdict;
 use quorate_core::mutant::Mutants;
+use quorate_core::quorum::Tally;
 use quorate_core::wire::packet::kind;
 
 use super::commit::Quorums;
@@ -37,6 +38,8 @@ pub(super) struct Discovery {
     is_intact: bool,
     /// Whether nothing suggests that empty voters have lost transactions.
     trusts_empty: bool,
+    /// Whether other voters may have had later writes of the leader's history.
+    may_be_shared: bool,
     servers: Vec<Progress>,
     /// The voters that had accepted this epoch before and cannot count, each with the time of its ACKEPOCH.
     uncounted: Vec<(LinkId, Millis)>,
@@ -54,6 +57,7 @@ impl Discovery {
             is_intact: cx.peer.history_status().health == Health::Intact,
             trusts_empty: cx.peer.join_status().is_none()
                 && !cx.peer.election().is_some_and(Election::has_heard_of_transactions),
+            may_be_shared: cx.replica.logged.epoch() > 0 || cx.peer.join_status().is_some(),
             servers,
             uncounted: Vec::new(),
         }
@@ -217,7 +221,8 @@ impl Leader {
         let is_empty =
             if link.is_quorate() { link.info.has(learner_flag::EMPTY) } else { (current, last) == (0, Zxid::ZERO) };
         let counts = !is_empty || (self.discovery.trusts_empty && self.discovery.counts_empty_voters() == Some(true));
-        let is_covered = link.info.log_end.is_some_and(|end| end <= self.discovery.summary);
+        let is_covered =
+            link.info.log_end.is_some_and(|end| end <= self.discovery.summary || end.1 == self.discovery.summary.1);
         let progress = &mut self.discovery.servers[link.server];
         progress.is_empty |= is_empty;
         if (last != Zxid::NONE || is_covered) && current >= 0 && counts {
@@ -258,7 +263,10 @@ impl Leader {
                 let answered = (0..cx.servers).filter(|n| servers[*n].has_promised || servers[*n].is_empty);
                 let has_everyone =
                     answered.filter(|n| self.quorums.is_voter(*n)).count() == cx.peer.verifier().voters().len();
-                if servers[cx.n].has_promised && (has_everyone || self.is_quorum(|n| servers[n].is_sound)) {
+                let may_lose_writes = || self.may_lose_writes(cx);
+                if servers[cx.n].has_promised
+                    && (self.is_quorum(|n| servers[n].is_sound) || (has_everyone && !may_lose_writes()))
+                {
                     self.phase = Phase::Opening;
                 }
             }
@@ -272,6 +280,13 @@ impl Leader {
             }
             Phase::Opening | Phase::Established => {}
         }
+    }
+
+    /// Returns whether some voters are empty, and those that cannot vouch for the history are a quorum.
+    fn may_lose_writes(&self, cx: &Context<'_>) -> bool {
+        let (servers, verifier) = (&self.discovery.servers, cx.peer.verifier());
+        let unvouched = Tally::of(verifier, |sid| servers.get(sid.0 as usize - 1).is_none_or(|it| !it.is_sound));
+        self.discovery.may_be_shared && servers.iter().any(|it| it.is_empty) && unvouched.is_quorum_of_either(verifier)
     }
 
     /// Checks the epoch of a leader that has been waiting for a quorum to connect. It is 0 until one is chosen.
@@ -315,7 +330,9 @@ impl Leader {
             self.count_ack_epoch(i, current, cx);
         }
         self.settle_phase(cx);
-        if self.discovery.counts_empty_voters().is_some() {
+        // A founding, a restore and a standalone server have shared their history with nobody.
+        let is_unshared = self.discovery.summary.1.counter() == 0;
+        if self.discovery.counts_empty_voters().is_some() && !(is_unshared && self.may_lose_writes(cx)) {
             require!(cx, EpochStart, self.phase == Phase::Opening && epoch == self.epoch, "it starts epoch {epoch}");
         }
         self.begin_phase(Phase::Syncing, cx);

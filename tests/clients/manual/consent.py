@@ -1,17 +1,23 @@
-"""Two ensembles at the same addresses (docs/membership.md#two-ensembles)."""
+"""Old, missing and copied volumes, with which a server must not lead (docs/recovery.md#when-a-server-waits)."""
 
 import shutil
+import subprocess
 
 from ..harness import Context, check, equal, test, until
 from .hosts import Host, hosts, lines, start
-from .resolve import children, kept, online, readiness, with_client
+from .resolve import all_have, children, kept, names_the_command, offline, online, readiness, with_client
 
 RECONFIG = "reconfigEnabled=true\nstandaloneEnabled=false\n"
 
 
+def ask(host: Host, command: str) -> subprocess.CompletedProcess[str]:
+    arguments = [str(host.binary), command, "--admin", f"127.0.0.1:{host.admin_port}"]
+    return subprocess.run(arguments, capture_output=True, text=True, check=False)
+
+
 def meet(single: Host, others: list[Host], keeps_majority: bool = True) -> None:
     """Checks that both sides say so and only the majority serves, and then keeps one history."""
-    until("the single server to yield", lambda: "two ensembles" in readiness(single))
+    until("the single server to wait", lambda: "two ensembles" in readiness(single))
     until("the others to serve", lambda: all(host.serves() for host in others))
     until("their leader to name it", lambda: any("two ensembles" in host.log_text() for host in others))
     check(not single.serves(), "both sides serve")
@@ -22,15 +28,15 @@ def meet(single: Host, others: list[Host], keeps_majority: bool = True) -> None:
     check(kept(single if keeps_majority else others[0], "resolved"), "the other history is gone")
 
 
-@test("manual.rivals.lines")
+@test("manual.consent.lines")
 def keep_majority(context: Context) -> None:
     """A volume of an earlier ensemble, which had shrunk to its server, neither leads nor changes the members."""
     with_lines(context, keeps_majority=True)
 
 
-@test("manual.rivals.minority")
+@test("manual.consent.minority")
 def keep_minority(context: Context) -> None:
-    """The operator can keep the history of the server that has yielded."""
+    """The operator can keep the history of the server that waits."""
     with_lines(context, keeps_majority=False)
 
 
@@ -54,16 +60,16 @@ def with_lines(context: Context, keeps_majority: bool) -> None:
     for _ in range(2):
         single.stop()
         single.start()
-        until("the single server to yield", lambda: "two ensembles" in readiness(single))
+        until("the single server to wait", lambda: "two ensembles" in readiness(single))
     for host in others:
         host.stop()
         host.start()
     meet(single, others, keeps_majority)
 
 
-@test("manual.rivals.join")
+@test("manual.consent.join")
 def with_join(context: Context) -> None:
-    """A founder that has lost its disk and has founded again gives way to the others, once its size includes them."""
+    """A founder that has lost its disk and has founded again waits beside the others, once its size includes them."""
     single, *others = site = hosts(context, 3)
     listed = ",".join(f"127.0.0.1:{host.quorum_port}:{host.election_port}" for host in site)
 
@@ -81,17 +87,16 @@ def with_join(context: Context) -> None:
     serve(single, 1)
     with_client(single, lambda client: client.create("/new"))
     single.stop()
-    serve(single, 3)
-    until("the founder to serve", single.serves)
-    single.shell("quorate members resize 3 --wait 1s || true")
     for host in others:
         serve(host, 3)
+    until("the others to serve", lambda: all(host.serves() for host in others))
+    serve(single, 3)
     meet(single, others)
 
 
-@test("manual.rivals.removed")
+@test("manual.consent.removed")
 def removed_servers_return(context: Context) -> None:
-    """Servers that return while their survivor looks for rivals learn its members, and elect nobody themselves."""
+    """Servers that return while their survivor waits for them learn its members, and elect nobody themselves."""
     *lost, survivor = site = hosts(context, 3)
     start(site, RECONFIG + lines(3))
     with_client(survivor, lambda client: client.create("/before"))
@@ -107,7 +112,37 @@ def removed_servers_return(context: Context) -> None:
     for host in site:
         host.write_config(RECONFIG + lines(3))
     survivor.start()
-    until("the survivor to look for rivals", lambda: "first asks whether" in survivor.log_text())
+    names_the_command(survivor)
+    check(not survivor.serves(), "the survivor leads, although its list is silent")
+    check(f"members resolve {survivor.cfg} --keep 3" in ask(survivor, "status").stdout, "status names no command")
     for host in lost:
         host.start()
     until("all to have its data", lambda: all(host.serves() and "after" in children(host) for host in site))
+    for host in lost:
+        host.stop()
+    until("may-stop to refuse", lambda: "would wait for after a restart" in ask(survivor, "may-stop").stdout)
+
+
+@test("manual.consent.unmounted")
+def unmounted_volumes(context: Context) -> None:
+    """Two members whose `version-2` is missing keep the third from leading, until a volume or the command arrives."""
+    intact, *others = site = hosts(context, 3)
+    start(site, lines(3))
+    with_client(intact, lambda client: client.create("/ours"))
+    all_have(site, {"ours"})
+    for is_lost in (False, True):
+        for host in site:
+            equal(host.stop(), None, "the stop")
+        volumes = [(host.data / "version-2").rename(context.directory / f"{is_lost}{host.sid}") for host in others]
+        for host in site:
+            host.start()
+        names_the_command(intact)
+        check(not any(host.serves() for host in site), "a server leads")
+        if is_lost:
+            offline(intact)
+        else:
+            equal(others[0].stop(), None, "the stop")
+            shutil.rmtree(others[0].data / "version-2")
+            volumes[0].rename(others[0].data / "version-2")
+            others[0].start()
+        all_have(site, {"ours"})

@@ -1,0 +1,374 @@
+//! Keeps a server from leading on files that may be outdated, wrong or another ensemble's
+//! (docs/recovery.md#when-a-server-waits).
+//!
+//! A shrunken ensemble and an old volume have the same files, and so do a clone and a server with an outdated template.
+//! Only other servers or an operator can tell them apart. So the server asks in probes, and waits for the answers.
+
+mod answers;
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use crate::config::{Configuration, Member, PeerConfig};
+use crate::event::{Event, Health, Outbox, Resolution};
+use crate::ids::{Millis, Now, Position, Sid};
+use crate::join::probes::Probes;
+use crate::join::report::{Report, Stage};
+use crate::join::servers;
+use crate::lineage::offer::Source;
+use crate::lineage::{Identity, Relation};
+use crate::mutant::plant;
+use crate::peer::Peer;
+use crate::peer::join::round_ms;
+use crate::peer::membership::Fact;
+use answers::{Answer, List};
+
+/// Why a server with a readable disk takes no full part in elections.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) enum Doubt {
+    /// A stored member leads another ensemble, which has a quorum without this one.
+    Rival,
+    /// The server lines name none of the stored members, and have other quorums.
+    Lines,
+    /// The stored members have a quorum without most of the list, and too few of that have consented.
+    List,
+    /// The tree does not match the digests in the log.
+    Tree,
+}
+
+impl Doubt {
+    /// Returns whether the server still votes for another one that has all of its log.
+    pub(super) const fn allows_support(self) -> bool {
+        matches!(self, Self::List | Self::Tree)
+    }
+}
+
+/// What a member has asked other servers, and what they have answered.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Consent {
+    pub(super) probes: Probes,
+    /// The server lines of the start, until the members change and the files follow. There are none with `--join`.
+    pub(super) lines: Option<Arc<Configuration>>,
+    /// Whether the members are beyond doubt, because the server has served with them or an operator has chosen them.
+    is_given: bool,
+    /// The stored members that were seen to lead another ensemble. They stay so while they are silent or restart.
+    rivals: BTreeSet<Sid>,
+    /// The doubt with which the present election began, and whether the log has it.
+    doubt: Option<Doubt>,
+    report_at: Option<Millis>,
+    pub(super) next_round: Option<Millis>,
+}
+
+/// The time in ms after which a wait is logged, and after which that is repeated. Most end with the first answers.
+const REPORT_AFTER_MS: [Millis; 2] = [2000, 60_000];
+
+impl Consent {
+    /// Returns `None` for a standalone server.
+    pub(super) fn new(cfg: &PeerConfig) -> Option<Self> {
+        let (lines, joins_as) = (cfg.ensemble.clone()?, cfg.join.as_ref().map(|join| &join.own));
+        Some(Self {
+            probes: Probes::new(cfg, joins_as.or(lines.member(cfg.sid))),
+            lines: joins_as.is_none().then_some(lines),
+            is_given: false,
+            rivals: BTreeSet::new(),
+            doubt: None,
+            report_at: None,
+            next_round: None,
+        })
+    }
+
+    pub(super) fn give(&mut self) {
+        (self.is_given, self.doubt, self.report_at) = (true, None, None);
+        self.rivals.clear();
+    }
+
+    fn report(&self, sid: Sid) -> Option<&Report> {
+        self.probes.responses().get(&sid)?.as_ref()
+    }
+}
+
+impl Peer {
+    /// Returns the voters that the operator's list asks for.
+    fn listed_voters(&self) -> Vec<&Member> {
+        match (&self.joining, self.consent.as_ref().and_then(|consent| consent.lines.as_ref())) {
+            (Some(joining), _) => joining.desired().collect(),
+            (None, lines) => lines.into_iter().flat_map(|lines| lines.voters()).collect(),
+        }
+    }
+
+    /// Returns the other listed servers, if this one can have a quorum without most of its list.
+    #[doc(hidden)]
+    pub fn bypassed(&self) -> Vec<&Member> {
+        plant!(self.replica.cfg.mutants, RivalsAreIgnored => return Vec::new());
+        let (me, mut listed) = (self.replica.cfg.sid, self.listed_voters());
+        let is_bypassed = self.known_members().is_some_and(|active| active.bypasses(me, listed.iter().copied()));
+        listed.retain(|member| is_bypassed && member.sid != me);
+        listed
+    }
+
+    fn answers(&self) -> Vec<(Sid, Answer)> {
+        let (Some(consent), Some(active)) = (&self.consent, self.known_members()) else { return Vec::new() };
+        let answer = |sid: Sid| match consent.probes.responses().get(&sid) {
+            None => Answer::Awaited,
+            Some(None) if consent.probes.was_refused(sid) => Answer::NoServer,
+            Some(None) => Answer::Silence,
+            Some(Some(report)) => Answer::of(report, active, self.identity()),
+        };
+        self.bypassed().into_iter().map(|member| (member.sid, answer(member.sid))).collect()
+    }
+
+    fn lacks_consent_of_list(&self) -> bool {
+        let list = match &self.joining {
+            None => List::Lines,
+            Some(joining) if joining.awaits_size() => return true,
+            Some(joining) if joining.initial_size().is_none() => List::Replicas,
+            Some(_) => List::Join,
+        };
+        plant!(self.replica.cfg.mutants, SilenceIsConsent => let list = List::Replicas);
+        !list.consents(&self.answers().into_iter().map(|(_, answer)| answer).collect::<Vec<_>>())
+    }
+
+    pub(super) fn doubt(&self) -> Option<Doubt> {
+        let consent = self.consent.as_ref().filter(|_| self.known_members().is_some())?;
+        let is_open = !consent.is_given && !self.replica.disk.is_kept();
+        if is_open && !consent.rivals.is_empty() {
+            Some(Doubt::Rival)
+        } else if is_open && self.membership.contradicted().is_some() {
+            Some(Doubt::Lines)
+        } else if self.has_wrong_tree() {
+            Some(Doubt::Tree)
+        } else {
+            (is_open && self.lacks_consent_of_list()).then_some(Doubt::List)
+        }
+    }
+
+    /// Returns the doubt with which an election begins, and starts to ask the servers that could end it.
+    pub(super) fn begin_doubt(&mut self, now: Now) -> Option<Doubt> {
+        let doubt = self.doubt();
+        let has_questions = doubt.is_some() || !self.questioned().is_empty();
+        let consent = self.consent.as_mut()?;
+        if core::mem::replace(&mut consent.doubt, doubt) != doubt {
+            consent.report_at = doubt.map(|_| now.mono_ms + REPORT_AFTER_MS[0]);
+        }
+        consent.next_round = consent.next_round.or(has_questions.then_some(now.mono_ms));
+        doubt
+    }
+
+    /// Returns the election addresses of the servers whose answers this one needs, or that need its report.
+    fn questioned(&self) -> BTreeMap<Sid, Arc<str>> {
+        let (Some(consent), Some(active)) = (&self.consent, self.known_members()) else { return BTreeMap::new() };
+        let asks_all = self.replica.disk.is_kept() || (self.has_wrong_tree() && self.state.is_looking());
+        let voters = active.voters().filter(|voter| asks_all || consent.rivals.contains(&voter.sid));
+        let others = voters.chain(self.bypassed()).filter(|member| member.sid != self.replica.cfg.sid);
+        others.map(|member| (member.sid, member.election_list())).collect()
+    }
+
+    pub(super) fn run_consent_round(&mut self, now: Now, out: &mut Outbox) {
+        let targets = self.questioned();
+        let Some(consent) = &mut self.consent else { return };
+        consent.probes.run(&targets, now.mono_ms, out);
+        let is_open = consent.doubt.is_some() || !targets.is_empty() || !consent.probes.is_idle();
+        consent.next_round = is_open.then(|| now.mono_ms + round_ms(&self.replica.cfg));
+        if let Some(at) = consent.report_at.as_mut().filter(|at| **at <= now.mono_ms) {
+            *at = now.mono_ms + REPORT_AFTER_MS[1];
+            self.doubt_obstacle().into_iter().for_each(|text| out.event(Event::Error(text)));
+        }
+        self.review_answers(now, out);
+    }
+
+    /// Notes the rivals that the election has met. Returns whether that has ended the election.
+    pub(super) fn note_rivals(&mut self, now: Now, out: &mut Outbox) -> bool {
+        plant!(self.replica.cfg.mutants, OldVolumesVoteBesideALeader => return false);
+        let (Some(consent), Some(election)) = (&mut self.consent, &self.election) else { return false };
+        let known = consent.rivals.len();
+        consent.rivals.extend(election.rivals().filter(|_| !consent.is_given));
+        consent.rivals.len() > known && self.review_doubt(now, out)
+    }
+
+    /// Acts on the latest answers.
+    pub(super) fn review_answers(&mut self, now: Now, out: &mut Outbox) {
+        let (identity, Some(active)) = (self.identity(), self.known_members().cloned()) else { return };
+        let Some(consent) = self.consent.as_mut().filter(|_| !self.state.is_recovering()) else { return };
+        let is_harmless = |report: &Report| match &report.stage {
+            Stage::Loading => false,
+            Stage::Unconfigured | Stage::Foreign => true,
+            Stage::Configured(_) => !report.is_foreign_to(identity),
+        };
+        let Consent { rivals, probes, .. } = &mut **consent;
+        rivals.retain(|sid| {
+            active.is_voter(*sid) && !probes.responses().get(sid).is_some_and(|r| r.iter().any(is_harmless))
+        });
+        let kin = probes.responses().values().flatten().filter(|report| report.relation(identity) == Relation::Kin);
+        let newest = kin.filter_map(|report| Some(report.known()?.active.clone())).max_by_key(|it| it.version);
+        if let Some(newer) = newest.filter(|newest| newest.version > active.version) {
+            self.adopt_newer_members(&newer, now, out);
+        }
+        if self.state.is_looking() && self.all_voters_compute_this_tree() {
+            let text = "the tree does not match the digests in the log, but all voters compute the same one, so the \
+                 digests are taken to be wrong. Compare the tree with a backup";
+            out.event(Event::Warning(text.into()));
+            self.replica.accept_tree();
+        }
+        self.review_doubt(now, out);
+    }
+
+    /// Takes members that the ensemble has committed without this server, whose files are thus outdated.
+    fn adopt_newer_members(&mut self, newer: &Configuration, now: Now, out: &mut Outbox) {
+        // A learner gets them from its leader, and a leader that is changing the members may only be late to apply them.
+        let is_deposed = self.state.elected_leader().is_some() && !self.replica.verifier.is_joint();
+        if self.replica.cfg.features.reconfig && (is_deposed || self.state.is_looking()) {
+            self.withdraw(now, out);
+            self.observe(Fact::Committed(Source::Peer, newer.text().clone()), out);
+            self.replica.disk.flush(now, out);
+            self.start_election_when_idle(now, out);
+        }
+    }
+
+    /// Returns whether every voter's tree fails its digests in the same way. ZooKeeper does log wrong digests, and no
+    /// disk is left that could have a better tree.
+    fn all_voters_compute_this_tree(&self) -> bool {
+        let (Some(consent), Some(own)) = (&self.consent, self.digest_error()) else { return false };
+        let agrees = |sid: &Sid| {
+            plant!(self.replica.cfg.mutants, WrongTreeLeads => return true);
+            *sid == self.replica.cfg.sid || consent.report(*sid).is_some_and(|report| report.digest_error == Some(own))
+        };
+        self.has_wrong_tree() && self.replica.verifier.voters().iter().all(agrees)
+    }
+
+    /// See [`Report::digest_error`]. Files that are known to be damaged prove nothing about the digests.
+    pub(super) fn digest_error(&self) -> Option<u64> {
+        let is_whole = !self.state.is_recovering() && self.replica.disk.health() != Health::Damaged;
+        self.replica.history.digest_error().filter(|_| is_whole)
+    }
+
+    /// Begins the election again if the doubt has changed. Returns whether it does.
+    fn review_doubt(&mut self, now: Now, out: &mut Outbox) -> bool {
+        let doubt = self.doubt();
+        if self.consent.as_ref().is_none_or(|consent| consent.doubt == doubt) {
+            false
+        } else if self.state.is_looking() {
+            self.restart_election(now, out);
+            true
+        } else if doubt == Some(Doubt::Rival) && self.state.elected_leader().is_some() {
+            self.step_down(now, "a member leads another ensemble", out);
+            true
+        } else {
+            false
+        }
+    }
+
+    /// Takes note of the report of a server that has probed this one.
+    pub(super) fn on_question(&mut self, now: Now, report: &Report, out: &mut Outbox) {
+        let (Some(line), Some(known), false) = (&report.own, report.known(), self.state.is_recovering()) else {
+            return;
+        };
+        let is_member = self.membership.active().is_some_and(|active| active.has_line_of(line));
+        let is_foreign = report.is_foreign_to(self.identity());
+        let bypasses = |active: &Arc<Configuration>| known.active.bypasses(line.sid, active.voters());
+        if is_member
+            && is_foreign
+            && self.state.elected_leader().is_some()
+            && self.known_members().is_some_and(bypasses)
+        {
+            self.standoff.on_rival(line.sid, &mut self.replica.ctx(now, out));
+        }
+        // An operator has accepted a loss on that server, which ends the wait of those that cannot know better.
+        let is_listed =
+            is_member || self.listed_voters().iter().any(|it| (it.sid, &it.quorum) == (line.sid, &line.quorum));
+        let has_decided = self.replica.disk.is_kept() || self.replica.awaited_server() == Some(line.sid);
+        if !(report.is_kept && is_listed) || has_decided || self.serves_with_leader() {
+            return;
+        }
+        if self.health() != Health::Intact || self.doubt() == Some(Doubt::Lines) {
+            self.resolve(now, Resolution::Follow { server: line.sid, committed: Position::default() }, out);
+        } else if let Some(consent) = self.consent.as_mut().filter(|_| !is_foreign) {
+            consent.is_given = true;
+        }
+    }
+
+    /// Draws the consequences of `quorate members resolve`, which recovery has just carried out.
+    pub(super) fn follow_resolution(&mut self, now: Now, out: &mut Outbox) {
+        if self.replica.disk.is_kept() {
+            self.replica.accept_tree();
+            if self.membership.contradicted().is_some() {
+                // The original ensemble may go on beside this one.
+                let Self { replica, .. } = self;
+                replica.history.rename(Identity::of_founding(now.wall_ms, self.listed_address.unwrap_or_default()));
+                replica.history.store_provenance(&replica.tree, &mut replica.disk, out);
+            }
+        } else if self.replica.awaited_server().is_some() {
+            let had_other_members = self.doubt().is_some() || !self.bypassed().is_empty();
+            let Some(consent) = &mut self.consent else { return };
+            consent.rivals.clear();
+            if let Some(lines) = consent.lines.clone().filter(|_| had_other_members) {
+                // The stored members were set aside with their history.
+                self.observe(Fact::Joined(lines.with_version(0)), out);
+            }
+        }
+    }
+
+    /// Returns whether the data of this server is known to be of another ensemble than that of a listed one.
+    pub(super) fn meets_another_ensemble(&self) -> bool {
+        let Some(consent) = &self.consent else { return false };
+        let serves_another = |report: &Report| report.is_serving() && report.is_foreign_to(self.identity());
+        !consent.rivals.is_empty() || self.bypassed().iter().filter_map(|it| consent.report(it.sid)).any(serves_another)
+    }
+
+    /// Returns the listed servers for which this one would wait after a restart, although it serves now.
+    #[must_use]
+    pub fn awaited_after_restart(&self) -> Vec<Sid> {
+        if self.serving() && self.lacks_consent_of_list() { self.unconsenting() } else { Vec::new() }
+    }
+
+    fn unconsenting(&self) -> Vec<Sid> {
+        self.answers().into_iter().filter(|(_, answer)| *answer != Answer::Consent).map(|(sid, _)| sid).collect()
+    }
+
+    /// Says what this server waits for, what would end the wait, and which command does.
+    pub(super) fn doubt_obstacle(&self) -> Option<String> {
+        let (me, doubt) = (self.replica.cfg.sid, self.doubt()?);
+        let ids = |members: &Configuration| servers(&members.voters().map(|voter| voter.sid).collect::<Vec<_>>());
+        let cause = match doubt {
+            Doubt::Rival => format!(
+                "two ensembles: the data directory has {} as a member, but there it leads another ensemble. If this \
+                 volume is left from an earlier installation, start this server with an empty one. If that volume is, \
+                 start that server with its own or an empty one",
+                servers(&self.consent.as_ref()?.rivals.iter().copied().collect::<Vec<_>>())
+            ),
+            Doubt::Lines => format!(
+                "the data directory has the voters {}, none of them at an address of the server lines, which have {}. \
+                 This server goes on when it reaches one of its members, or when its lines are up to date",
+                ids(self.membership.contradicted()?),
+                ids(self.known_members()?)
+            ),
+            Doubt::Tree => format!(
+                "the tree does not match the digests in the log from {} on, so an older log may be missing. This \
+                 server goes on when a voter with a right tree leads, or when it restarts with the missing file",
+                self.replica.history.differs()?
+            ),
+            Doubt::List => {
+                let missing = self.unconsenting();
+                if missing.is_empty() {
+                    return Some("waiting for the desired size, before this server may lead".into());
+                }
+                let state = if self.meets_another_ensemble() { "two ensembles: " } else { "" };
+                format!(
+                    "{state}the voters in the data directory, {}, have a quorum without most of this server's list, so \
+                     the volume may be an old one. This server goes on when {} answer as empty or removed. Start them, \
+                     or shorten the list if they are gone",
+                    ids(self.known_members()?),
+                    servers(&missing)
+                )
+            }
+        };
+        Some(format!(
+            "{cause}. No files were changed. To go on with this server's data, and give up what only others have, run \
+             `quorate members resolve ZOO.CFG --keep {me}`"
+        ))
+    }
+}
