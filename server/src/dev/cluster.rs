@@ -61,6 +61,8 @@ pub(super) struct ServerSlot {
     inspections: Option<Sender<Inspection>>,
     /// Whether the user has stopped or killed the server and not started it again.
     pub(super) stopped: bool,
+    /// Why the server stopped itself after the user had started it again.
+    pub(super) start_error: Option<String>,
     /// Whether the server's event loop exists. It lags behind `stopped`.
     pub(super) running: bool,
     /// Whether the user has paused the server.
@@ -298,7 +300,7 @@ impl ClusterControl {
     pub(crate) fn start_one(&self, sid: Sid) -> bool {
         let mut slots = self.0.slots();
         let Some(slot) = slots.iter_mut().find(|p| p.sid == sid && p.stopped) else { return false };
-        slot.stopped = false;
+        (slot.stopped, slot.start_error) = (false, None);
         self.0.woken.notify_all();
         true
     }
@@ -530,12 +532,26 @@ impl DevCluster {
 /// Runs one server and restarts it after each panic, so that a panic does not take down the whole ensemble.
 fn keep_running(shared: &Arc<Shared>, index: usize, mut config: ServerConfig) -> Exit {
     logging::set_thread_id(config.peer.sid);
+    let mut is_restart = false;
     loop {
         let run = AssertUnwindSafe(|| run_once(shared, index, &config));
         let ended = catch_unwind(run);
         shared.set_service(index, None, None);
         shared.update(index, |slot| (slot.running, slot.frozen) = (false, false));
+        let was_restart = std::mem::replace(&mut is_restart, true);
         match ended {
+            // While a server is down, any outgoing connection can take one of its ports in the ephemeral range.
+            Ok(ExitReason::ClientPort(why) | ExitReason::ElectionPort(why)) if was_restart => {
+                error!("{why}. The other servers keep running, and `start {}` tries again", config.peer.sid);
+                shared.update(index, |slot| {
+                    (slot.stopped, slot.stop_pending, slot.paused, slot.start_error) = (true, true, false, Some(why));
+                });
+                if !shared.wait_for_restart(index) {
+                    return Exit::Clean;
+                }
+                reload(&mut config);
+                continue;
+            }
             Ok(ended) => {
                 let exit = member::report(&ended);
                 if exit != Exit::Clean || !shared.wait_for_restart(index) {

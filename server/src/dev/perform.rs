@@ -209,6 +209,9 @@ impl Performer<'_> {
             if !self.cluster.wait_for(*sid, COMMAND_TIMEOUT, |server| change.is_complete(server)) {
                 return Err(format!("server {sid} did not {name} within {}", time_text(COMMAND_TIMEOUT)));
             }
+            if let Some(why) = self.cluster.server(*sid).and_then(|server| server.start_error) {
+                return Err(format!("server {sid} did not {name}: {why}"));
+            }
         }
         let ids = list("", &servers);
         let (which, pronoun) =

@@ -1,5 +1,6 @@
 //! The faults of `quorate dev`, as its clients see them.
 
+use std::net::TcpListener;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -155,5 +156,27 @@ fn the_api_refuses_web_pages_and_bad_requests() {
         );
     }
     assert_eq!(dev.status()["servers"][0]["state"], "standalone");
+    dev.stop();
+}
+
+#[test]
+fn a_server_whose_port_was_taken_does_not_end_the_others() {
+    let dir = TempDir::new("dev-port-taken");
+    let dev = Running::start(&dir, free_ports(DEV_PORTS), &[]);
+    assert!(dev.command("kill 3").status.success());
+    let mut taken = None;
+    wait_until("the port to be free", || {
+        taken = TcpListener::bind(localhost(dev.client_port(3))).ok();
+        taken.is_some()
+    });
+    let refused = dev.command("start 3");
+    let why = String::from_utf8_lossy(&refused.stderr);
+    assert!(!refused.status.success() && why.contains("server 3 did not start: cannot open the client port"), "{why}");
+    assert!(dev.command("wait").status.success());
+    create(&dev.connect(1), "/still-serving", false).unwrap();
+
+    drop(taken);
+    assert!(dev.command("start 3").status.success() && dev.command("wait").status.success());
+    assert!(exists(&dev.connect(3), "/still-serving"));
     dev.stop();
 }
