@@ -7,8 +7,8 @@ use alloc::vec::Vec;
 
 use crate::ids::LinkId;
 use crate::watch::manager::WatchManager;
-use crate::watch::mode::Modes;
-use crate::watch::table::NIL;
+use crate::watch::mode::{Modes, WatchMode};
+use crate::watch::table::{NIL, Watch};
 
 /// The watch totals that the `wchs` command reports.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -50,27 +50,35 @@ impl WatchManager {
     /// ancestor.
     #[must_use]
     pub fn watchers_of(&self, path: &str) -> usize {
-        let mut found = Vec::new();
-        let (mut current, mut wanted) = (path, Modes::DATA_TABLE.with(Modes::CHILD_TABLE));
-        loop {
-            let mut next = self.table.path(current).map_or(NIL, |at| self.table.paths[at as usize].first);
-            while next != NIL {
-                let watch = &self.table.watches[next as usize];
-                if watch.modes.has(wanted) {
-                    found.push(watch.conn);
-                }
-                next = watch.path_next;
-            }
-            wanted = Modes::RECURSIVE;
-            current = match current.rfind('/') {
-                Some(0) if current.len() > 1 => "/",
-                Some(at) if at > 0 => &current[..at],
-                _ => break,
-            };
-        }
+        let mut found: Vec<LinkId> = self.watches_on(path).map(|(link, ..)| link).collect();
         found.sort_unstable();
         found.dedup();
         found.len()
+    }
+
+    /// Returns the watches on this znode, and then the recursive ones on its ancestors.
+    #[doc(hidden)]
+    pub fn watches_on<'a>(&'a self, path: &'a str) -> impl Iterator<Item = (LinkId, &'a str, WatchMode)> {
+        let on = move |at: u32| self.list(self.table.paths[at as usize].first, |watch| watch.path_next);
+        let above = self.table.ancestors(path).flat_map(on).filter(|(.., mode)| *mode == WatchMode::Recursive);
+        self.table.path(path).into_iter().flat_map(on).chain(above)
+    }
+
+    /// Returns the watches of a connection in registration order, one for each path and mode.
+    #[doc(hidden)]
+    pub fn watches_of(&self, link: LinkId) -> impl Iterator<Item = (LinkId, &str, WatchMode)> {
+        let first = self.table.conn(link).map_or(NIL, |at| self.table.conns[at as usize].first);
+        self.list(first, |watch| watch.conn_next)
+    }
+
+    fn list(&self, first: u32, next: fn(&Watch) -> u32) -> impl Iterator<Item = (LinkId, &str, WatchMode)> {
+        let table = &self.table;
+        let watch = move |at: u32| (at != NIL).then(|| &table.watches[at as usize]);
+        core::iter::successors(watch(first), move |previous| watch(next(previous))).flat_map(move |watch| {
+            let (link, path) = (table.conns[watch.conn as usize].link, &*table.paths[watch.path as usize].text);
+            let modes = [WatchMode::Data, WatchMode::Child, WatchMode::Persistent, WatchMode::Recursive];
+            modes.into_iter().filter(|mode| watch.modes.has((*mode).into())).map(move |mode| (link, path, mode))
+        })
     }
 
     /// Returns each watched path with its connections in the data watch table, which may be none. The order is

@@ -55,4 +55,8 @@ fn counts_the_watchers_of_a_path() {
     watches.add("/", LinkId(5), WatchMode::Recursive);
     let counts = ["/a/b", "/a/b/c", "/a", "/x", "/"].map(|path| watches.watchers_of(path));
     assert_eq!(counts, [4, 2, 3, 1, 1]);
+    let own: Vec<_> = watches.watches_of(LinkId(1)).map(|(_, path, mode)| (path, mode)).collect();
+    assert_eq!(own, [("/a/b", WatchMode::Data), ("/a/b", WatchMode::Child)]);
+    let on: Vec<_> = watches.watches_on("/a/b/c").map(|(link, path, _)| (link.0, path)).collect();
+    assert_eq!(on, [(5, "/"), (3, "/a")]);
 }
