@@ -112,6 +112,39 @@ async function check(name) {
   await page.close();
 }
 
+// Lists the labels that cover a symbol, a request or a mark of the violation. A label is a text on a filled box of its own.
+const COVERED = `(() => {
+  const { v } = quorate.app, { fillRect, fillText } = v.ctx, labels = [];
+  let box = null;
+  v.ctx.fillRect = function (x, y, w, h) { box = { x, y, w, h }; fillRect.call(this, x, y, w, h); };
+  v.ctx.fillText = function (text, x, y) {
+    if (box && box.h >= 12 && box.h <= 18 && y > v.top && Math.abs(box.y + box.h / 2 - y) <= 1 && Math.abs(box.w - this.measureText(text).width) < 16) labels.push({ ...box, text });
+    fillText.call(this, text, x, y);
+  };
+  const events = Q.draw(v).filter((hit) => hit.kind === 'box' && !hit.fault && !hit.fold && hit.y > v.top);
+  delete v.ctx.fillRect;
+  delete v.ctx.fillText;
+  const overlap = (a, b) => Math.min(a.x + a.w, b.x + b.w) - Math.max(a.x, b.x) > 3 && Math.min(a.y + a.h, b.y + b.h) - Math.max(a.y, b.y) > 3;
+  return labels.filter((label) => events.some((event) => overlap(label, event) && !(event.op && event.x === label.x && event.y === label.y))).map((label) => label.text);
+})()`;
+
+async function readable(name, width, height) {
+  const page = await open(url(name), { width, height });
+  const screen = `at ${width} × ${height}`;
+  const seen = await page.eval(`(() => {
+    const { v, m } = quorate.app, kinds = m.faults.filter((f) => f.id && f.took && f.t0 <= m.violation?.at).map((f) => f.kind);
+    return { lanes: v.h - v.top, wide: document.documentElement.scrollWidth, isViolated: !!m.violation, unnamed: kinds.filter((kind) => !document.getElementById('banner').textContent.includes(kind)) };
+  })()`);
+  expect(`${screen} the page is no wider than the screen`, seen.wide <= width, seen.wide);
+  expect(`${screen} the lanes have half of the height, or a third below the charts`, seen.lanes >= height / (seen.isViolated ? 2 : 3), seen.lanes);
+  expect(`${screen} the banner names the faults before a violation`, !seen.unnamed.length, seen.unnamed.join() || undefined);
+  expect(`${screen} the story is on the page`, await page.eval('document.getElementById("pane").offsetHeight > 0'));
+  if (!seen.isViolated) await page.key('f');
+  const covering = await page.eval(COVERED);
+  expect(`${screen} no label covers an event`, !covering.length, covering.join('; ') || undefined);
+  await page.close();
+}
+
 // Scrolls by so many pixels a frame; `then` is done at the end, while the view still counts as moving.
 const scroll = (dx, dy, frames, then, from = dx < 0 ? 9000 : 2000) => `new Promise((done) => {
   const s = document.getElementById('scroller'), times = [];
@@ -176,6 +209,8 @@ if (names[0] === '--scroll') {
 } else {
   for (const name of names) {
     await check(name);
+    await readable(name, 1280, 800);
+    await readable(name, 390, 844);
     for (const scale of [1, 1.25]) await moving(name, scale);
   }
   if (!names.length) console.log('which pages?');

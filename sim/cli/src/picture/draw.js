@@ -107,6 +107,7 @@ function content(f, area) {
     if (row.lane.kind === 'client') drawClient(f, row);
     else if (row.lane.kind === 'server') drawServer(f, row);
   }
+  if (!f.light) Q.reserveEvents(f, rows);
   Q.drawVeil(f, rows);
   drawMessages(f);
   Q.drawFaultExtents(f, rows);
@@ -201,7 +202,7 @@ function band(f, row, y0) {
     if (!text || f.mute) continue;
     ctx.fillStyle = C.text;
     ctx.fillText(text, from + 4, y0 + row.band / 2 + 1);
-    Q.room(f, from + 4, y0 + row.band / 2, text.length * char);
+    Q.reserve(f, from + 4, y0 + row.band / 2 - 5, text.length * char, 10);
   }
 }
 
@@ -478,7 +479,9 @@ function label(f, x0, y0, x1, y1, msg) {
   const width = text.length * Q.CHAR_SMALL + 4;
   for (const at of [0.5, 0.38, 0.62, 0.26, 0.74]) {
     const x = x0 + (x1 - x0) * at - width / 2, y = y0 + (y1 - y0) * at;
-    if (x < f.left || x + width > f.wide || !Q.room(f, x, y, width)) continue;
+    // The arrows begin and end on the lifelines.
+    const isOnLifeline = f.v.lanes.rows.some((row) => Math.abs(f.y(row.life) - y) < 10);
+    if (isOnLifeline || x < f.left || x + width > f.wide || !Q.room(f, x, y, width)) continue;
     f.ctx.font = Q.SMALL;
     f.ctx.textBaseline = 'middle';
     f.ctx.fillStyle = f.C.halo;
@@ -489,13 +492,18 @@ function label(f, x0, y0, x1, y1, msg) {
   }
 }
 
-// Whether a label fits here; if so it is taken. Labels stand in rows of 13 pixels.
-Q.room = function (f, x, y, width) {
-  const cells = [Math.floor((y - 6) / 13), Math.floor((y + 6) / 13)];
-  for (const c of cells) for (const [a, b] of f.labels.get(c) || []) if (x < b && a < x + width) return false;
-  for (const c of new Set(cells)) {
-    if (!f.labels.has(c)) f.labels.set(c, []);
-    f.labels.get(c).push([x, x + width]);
+// Keeps labels off a rectangle. Rectangles are indexed by the bands of 13 pixels that they touch.
+Q.reserve = function (f, x, y, width, height) {
+  for (let band = Math.floor(y / 13); band * 13 < y + height; band++) {
+    if (!f.labels.has(band)) f.labels.set(band, []);
+    f.labels.get(band).push([x, y, x + width, y + height]);
   }
+};
+
+// Whether a label whose middle is at `y` fits here; if so, it takes the place.
+Q.room = function (f, x, y, width) {
+  const overlaps = ([left, top, right, bottom]) => x < right && left < x + width && y - 6 < bottom && top < y + 6;
+  if ([y - 6, y + 6].some((edge) => f.labels.get(Math.floor(edge / 13))?.some(overlaps))) return false;
+  Q.reserve(f, x, y - 6, width, 12);
   return true;
 };

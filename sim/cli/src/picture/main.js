@@ -262,7 +262,7 @@
     ['h', 'toggle compact lanes', { h: () => { v.dense = !v.dense; layout(); } }],
     ['g', 'show or hide pings', { g: () => app.toggleClass(4) }],
     ['p', 'show or hide the side panel', { p: () => { $('panel').classList.toggle('closed'); resize(); } }],
-    ['s', 'show or hide the charts of the whole run', { s: () => { $('story').hidden = !app.story || !$('story').hidden; resize(); } }],
+    ['s', 'show or hide the charts of the whole run', { s: () => charts() }],
     ['l', 'show the proposal log', { l: () => app.panel.show('log') }],
     ['d', 'switch between the light and dark theme', { d: () => theme(!document.documentElement.classList.contains('dark')) }],
     ['/', 'find', { '/': () => $('find').focus() }],
@@ -287,7 +287,12 @@
     if (right - left < v.w - Q.LEFT - 60 && left - 40 < scroller.scrollLeft) scroller.scrollLeft = left - 40;
   }
   const fact = (which) => { if (m.violation && m.violation[which] !== null) app.select(m.violation[which], false); };
+  function charts(shown = $('story').hidden) {
+    $('story').hidden = !app.story || !shown;
+    resize();
+  }
   function whole() {
+    charts(true);
     v.zoom = clampZoom(0);
     layout();
     scroller.scrollLeft = 0;
@@ -350,6 +355,7 @@
     tip.style.left = Math.min(ev.clientX + 14, window.innerWidth - tip.offsetWidth - 8) + 'px';
     tip.style.top = (ev.clientY + 18 + tip.offsetHeight > window.innerHeight ? ev.clientY - tip.offsetHeight - 12 : ev.clientY + 18) + 'px';
   });
+  canvas.addEventListener('pointercancel', () => { drag = null; });
   canvas.addEventListener('pointerleave', () => { tip.hidden = true; });
   canvas.addEventListener('pointerdown', (ev) => {
     if (ev.button !== 0) return;
@@ -402,6 +408,10 @@
     ev.target.select();
   });
   $('fit').onclick = whole;
+  $('charts').onclick = () => charts();
+  $('zoom-in').onclick = () => zoomTo(v.zoom * 1.6);
+  $('zoom-out').onclick = () => zoomTo(v.zoom / 1.6);
+  $('key').ontoggle = resize;
   $('theme').onclick = () => theme(!document.documentElement.classList.contains('dark'));
   $('help-open').onclick = () => $('help').showModal();
   $('help').append(Q.element('h2', {}, 'Keyboard shortcuts'), Q.element('table', {}, ...KEYS.map(([keys, what]) => Q.element('tr', {}, Q.element('td', {}, ...keys.split(' ').map((k) => Q.element('kbd', {}, k))), Q.element('td', {}, what)))),
@@ -431,11 +441,13 @@
   Q.banner(app);
   theme(window.matchMedia && matchMedia('(prefers-color-scheme: dark)').matches);
   layout();
-  resize();
+  $('charts').hidden = !app.story;
+  // A violation is read in the messages, which need the room on a small screen.
+  charts(!m.violation || window.innerHeight >= 1000);
   window.addEventListener('resize', () => {
     const outlined = v.outline;
     resize();
-    if (outlined) whole();
+    if (outlined && !$('story').hidden) whole();
   });
   const asked = new URLSearchParams(location.hash.slice(1));
   if (asked.has('dark')) theme(asked.get('dark') === '1');

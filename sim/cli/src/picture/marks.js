@@ -25,14 +25,25 @@ Q.shape = function (ctx, name, x, y, colour) {
 };
 const IMPORTANT = new Set(['start', 'recovered', 'stop', 'star', 'cut', 'warn']);
 
+function glyphsInView(f, row) {
+  const list = row.lane.glyphs, all = list.slice(Q.lower(list, f.t0, (g) => g.t), Q.lower(list, f.t1 + 0.5, (g) => g.t));
+  if (!f.part || row.many === undefined) row.many = all.length > 800;
+  return all.filter((g) => (f.v.outline ? ['start', 'stop', 'star'].includes(g.shape) : !row.many || IMPORTANT.has(g.shape)));
+}
+
+// Keeps later labels off the symbols, the tracks, the requests and the marks of the violation.
+Q.reserveEvents = function (f, rows) {
+  for (const row of rows) {
+    for (const g of glyphsInView(f, row)) Q.reserve(f, f.x(g.t) - 7, f.y(row.life) - 7, 14, 14);
+    if (row.tracks) Q.reserve(f, f.left, f.y(row.tracks) + 2, f.right - f.left, row.y + row.h - row.tracks - 2);
+  }
+  for (const hit of f.hits) if (hit.op) Q.reserve(f, hit.x, hit.y, hit.w, hit.h);
+  for (const e of [f.m.violation?.first, f.m.violation?.second].filter(Number.isInteger)) Q.reserve(f, place(f, e).x - 9, place(f, e).y - 7, 18, 14);
+};
+
 Q.drawGlyphs = function (f, row) {
-  const { ctx, C } = f, list = row.lane.glyphs, y = f.y(row.life);
-  let i = Q.lower(list, f.t0, (g) => g.t);
-  if (!f.part || row.many === undefined) row.many = Q.lower(list, f.t1, (g) => g.t) - i > 800;
-  for (; i < list.length && list[i].t <= f.t1; i++) {
-    const g = list[i];
-    if (row.many && !IMPORTANT.has(g.shape)) continue;
-    if (f.v.outline && !['start', 'stop', 'star'].includes(g.shape)) continue;
+  const { ctx, C } = f, y = f.y(row.life);
+  for (const g of glyphsInView(f, row)) {
     const x = f.x(g.t), strong = f.strong(g.e);
     ctx.globalAlpha = strong ? 1 : 0.2;
     Q.shape(ctx, g.shape, x, y, g.shape === 'stop' || g.shape === 'warn' || g.shape === 'cut' ? C.fault : C.text);
@@ -41,8 +52,8 @@ Q.drawGlyphs = function (f, row) {
     if (f.light || !strong || !g.label || (!f.big && !IMPORTANT.has(g.shape))) continue;
     const text = g.label.length > 60 ? g.label.slice(0, 59) + '…' : g.label, width = text.length * Q.CHAR_SMALL + 4;
     const up = f.big ? y - 13 : y - 8;
-    for (const [lx, ly] of [[x - 3, up], [x + 8, y + (f.big ? 13 : 0)], [x - width - 6, up]]) {
-      if (lx < f.left - width || !Q.room(f, lx, ly, width)) continue;
+    for (const [lx, ly] of [[x - 3, up], [x + 10, y], [x + 8, y + (f.big ? 13 : 0)], [x - width - 6, up]]) {
+      if (lx < f.left || lx + width > f.wide || !Q.room(f, lx, ly, width)) continue;
       ctx.font = Q.SMALL;
       ctx.textBaseline = 'middle';
       ctx.fillStyle = C.halo;
@@ -161,10 +172,8 @@ Q.drawViolation = function (f) {
     ctx.bezierCurveTo(second.x + (first.x - second.x) / 3, second.y - lift, first.x - (first.x - second.x) / 3, first.y - lift, first.x, first.y);
     ctx.stroke();
     ring(f, second, '2');
-    if (!f.mute) flagText(f, second.x, second.y, v.known, false);
   }
   ring(f, first, '1');
-  if (!f.mute) flagText(f, first.x, first.y, v.invariant + ': ' + v.happened, true);
   if (v.first !== null) f.hits.push({ kind: 'box', x: first.x - 10, y: first.y - 10, w: 20, h: 20, e: v.first });
   if (v.second !== null) { const p = place(f, v.second); f.hits.push({ kind: 'box', x: p.x - 10, y: p.y - 10, w: 20, h: 20, e: v.second }); }
 };
@@ -180,18 +189,6 @@ function ring(f, p, text) {
   ctx.textBaseline = 'middle';
   ctx.fillText(text, p.x, p.y + 0.5);
   ctx.textAlign = 'left';
-}
-function flagText(f, x, y, text, first) {
-  const { ctx, C } = f;
-  ctx.font = Q.FONT;
-  ctx.textBaseline = 'middle';
-  if (text.length > 76) text = text.slice(0, 75) + '…';
-  const width = text.length * Q.CHAR + 12, right = x + width + 16 < f.wide && !(first && x > (f.left + f.wide) / 2);
-  const lx = right ? x + 14 : x - 14 - width, ly = first ? y - 20 : y + 20;
-  ctx.fillStyle = C.red;
-  ctx.fillRect(lx, ly - 9, width, 18);
-  ctx.fillStyle = '#fff';
-  ctx.fillText(text, lx + 6, ly + 0.5);
 }
 
 Q.drawCursor = function (f) {

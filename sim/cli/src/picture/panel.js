@@ -114,13 +114,26 @@ Q.panel = function (app) {
   return { render, show: (id) => { tab = id; render(); } };
 };
 
+// Names the faults that took effect before the violation: each kind once, with a link to its last use.
+function faultsBefore(app) {
+  const { m } = app, faults = m.faults.filter((f) => f.id > 0 && f.took && f.t0 <= m.violation.at);
+  if (!faults.length) return element('p', { id: 'causes', class: 'rule' }, 'No fault took effect before it.');
+  const kinds = [...Map.groupBy(faults, (f) => f.kind)].map(([kind, list]) => {
+    const last = list.at(-1), times = new Set(list.map((f) => f.t0)).size;
+    const names = (side) => [...new Set(list.flatMap((f) => f[side]))].sort((a, b) => a - b).map((i) => m.lanes[i].name).join(',');
+    const where = times > 1 && last.from.length ? '' : names('lanes') || [names('from'), names('to')].filter(Boolean).join(kind === 'partition' ? ' | ' : ' → ');
+    return [element('a', { onclick: () => app.fault(last) }, `${kind} ${where}`.trim()), `${times > 1 ? ` ${times} times, last` : ''} at ${Q.span(last.t0)}`];
+  });
+  return element('p', { id: 'causes' }, element('b', {}, 'After '), ...kinds.flatMap((parts, i) => [i ? '; ' : '', ...parts]));
+}
+
 Q.banner = function (app) {
   const { m } = app, v = m.violation, box = document.getElementById('banner');
   const notes = [];
   if (m.raw.left_out) notes.push(element('p', { class: 'rule' }, m.raw.left_out.toLocaleString('en') + ' older events, such as messages and disk operations, are omitted. Before ' + Q.ms(m.raw.whole_since) + ' ms, the diagram shows only roles, faults and some client events.'));
   if (v) {
     const fact = (n, text, e) => element('p', {}, element('span', { class: 'number' }, String(n)), e === null ? text : element('a', { id: 'fact-' + n, onclick: () => app.select(e, true) }, text), e === null ? null : element('span', { class: 'rule' }, '  ' + (m.lanes[m.lane[e]] ? m.lanes[m.lane[e]].name + ' ' : '') + 'at ' + Q.ms(m.t[e]) + ' ms'));
-    box.append(element('b', {}, v.invariant + ' is violated'), element('span', { class: 'rule' }, m.about.rule ? ': ' + m.about.rule : ''), fact(1, v.happened, v.first), v.known ? fact(2, 'but ' + v.known, v.second) : '');
+    box.append(element('b', {}, v.invariant + ' is violated'), element('span', { class: 'rule' }, m.about.rule ? ': ' + m.about.rule : ''), fact(1, v.happened, v.first), v.known ? fact(2, 'but ' + v.known, v.second) : '', faultsBefore(app));
   }
   const { failures, is_application } = m.about, SHOWN = 5;
   if (!v && failures.length) {

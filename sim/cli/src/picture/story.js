@@ -189,7 +189,7 @@
       drag = null;
       draw();
     });
-    canvas.hidden = false;
+    canvas.addEventListener('pointercancel', () => { drag = null; draw(); });
     return { draw, x };
   };
 
