@@ -147,9 +147,9 @@ function ground(f, row) {
   if (lane.kind === 'client') return;
   if (lane.kind === 'outside') return lifeLine(f, row);
   const body = row.tracks - row.y;
-  for (const [s, end] of steps(lane.roles, f, m.end)) role(f, row, s.role, s.t, end, y0, body);
-  if (lane.roles.length && lane.roles[0].t > f.t0) role(f, row, 'down', 0, lane.roles[0].t, y0, body);
-  for (const p of lane.paused || []) if (p.t1 >= f.t0 && p.t0 <= f.t1) role(f, row, 'paused', p.t0, p.t1, y0, body);
+  for (const [s, end] of steps(lane.roles, f, m.end)) role(f, s.role, s.t, end, y0, body);
+  if (lane.roles.length && lane.roles[0].t > f.t0) role(f, 'down', 0, lane.roles[0].t, y0, body);
+  for (const p of lane.paused || []) if (p.t1 >= f.t0 && p.t0 <= f.t1) role(f, 'paused', p.t0, p.t1, y0, body);
   lifeLine(f, row);
 }
 
@@ -168,7 +168,7 @@ function lifeLine(f, row) {
   f.ctx.stroke();
 }
 
-function role(f, row, name, t0, t1, y0, h) {
+function role(f, name, t0, t1, y0, h) {
   const { ctx, C } = f;
   const a = Math.max(f.left, f.x(t0)), b = Math.min(f.right, f.x(t1));
   if (b <= a) return;
@@ -341,8 +341,8 @@ function session(f, lane, base, h) {
     const left = (t, touch) => Math.max(0, 1 - (t - touch) / s.timeout);
     ctx.strokeStyle = s.state === 'on' ? C.classes[1] : C.fault;
     ctx.beginPath();
-    let k = Math.max(0, Q.lower(s.touches, f.t0, (t) => t) - 1), touch = s.touches[k] || s.t, from = Math.max(s.t, f.t0);
-    ctx.moveTo(a, base - 1 - h * left(from, touch));
+    let k = Math.max(0, Q.lower(s.touches, f.t0, (t) => t) - 1), touch = s.touches[k] || s.t;
+    ctx.moveTo(a, base - 1 - h * left(Math.max(s.t, f.t0), touch));
     for (k++; k < s.touches.length && s.touches[k] <= Math.min(f.t1, end); k++) {
       const x = f.x(s.touches[k]);
       ctx.lineTo(x, base - 1 - h * left(s.touches[k], touch));
@@ -451,7 +451,7 @@ function drawMessages(f) {
       for (const [x0, y0, x1, y1, arrives] of b.list) if (arrives) head(ctx, x0, y0, x1, y1);
       ctx.fill();
     }
-    for (const [x0, y0, x1, y1, arrives, msg] of b.list) if (msg.lost) cross(ctx, x1, y1, 4, b.strong ? C.red : C.grey, 1.7);
+    for (const [, , x1, y1, , msg] of b.list) if (msg.lost) cross(ctx, x1, y1, 4, b.strong ? C.red : C.grey, 1.7);
     ctx.globalAlpha = 1;
   }
   // Where many go together those are named that say something new.

@@ -2,6 +2,7 @@
 (function () {
   const read = (id) => JSON.parse(document.getElementById(id).textContent);
   const about = read('about'), m = Q.load(about, read('facts'));
+  /** @returns {any} */
   const $ = (id) => document.getElementById(id);
   const scroller = $('scroller'), spacer = $('spacer'), canvas = $('view'), overview = $('overview'), tip = $('tip');
   const v = {
@@ -221,7 +222,7 @@
     app.panel.render();
     clearTimeout(told);
     told = setTimeout(() => {
-      try { history.replaceState(null, '', '#' + new URLSearchParams({ zoom: v.zoom.toPrecision(4), t: Math.round(v.line.t(scroller.scrollLeft)), ...(v.cursor >= 0 ? { e: v.cursor } : {}) })); } catch { /* a sandbox without history */ }
+      try { history.replaceState(null, '', '#' + new URLSearchParams({ zoom: v.zoom.toPrecision(4), t: v.line.t(scroller.scrollLeft).toFixed(0), ...(v.cursor >= 0 ? { e: String(v.cursor) } : {}) })); } catch { /* a sandbox without history */ }
     }, 300);
   }
 
@@ -247,6 +248,7 @@
     if (i >= 0 && i < list.length) app.select(list[i], false);
   }
   const sameLane = () => { const lane = v.cursor >= 0 ? m.lane[v.cursor] : -1; return lane < 0 ? effects : effects.filter((e) => m.lane[e] === lane); };
+  /** @type {[string, string, Record<string, () => any>][]} */
   const KEYS = [
     ['→ ←', 'next, previous event', { ArrowRight: () => step(effects, true), ArrowLeft: () => step(effects, false) }],
     ['↓ ↑', 'next, previous event in the same lane', { ArrowDown: () => step(sameLane(), true), ArrowUp: () => step(sameLane(), false) }],
@@ -299,7 +301,7 @@
     changed();
   }
   document.addEventListener('keydown', (ev) => {
-    if (ev.ctrlKey || ev.metaKey || ev.altKey || ev.target.tagName === 'INPUT' || $('help').open) return;
+    if (ev.ctrlKey || ev.metaKey || ev.altKey || ev.target instanceof HTMLInputElement || $('help').open) return;
     for (const [, , actions] of KEYS) {
       if (!Object.hasOwn(actions, ev.key)) continue;
       ev.preventDefault();
@@ -432,7 +434,7 @@
   document.title = about.title + ': ' + badge;
   app.panel = Q.panel(app);
   app.story = about.story && Q.storyCharts(app);
-  window.quorate = { app, draw: () => { const a = performance.now(); Q.draw(v); return performance.now() - a; } };
+  Object.assign(window, { quorate: { app, draw: () => { const a = performance.now(); Q.draw(v); return performance.now() - a; } } });
 
   // Where to begin: as the address says, at the violation, at the reply that an application lost, on the whole of a
   // simulated run, or at a recording's first leader.

@@ -70,7 +70,7 @@ Q.isLinkFault = (f) => LINKS.has(f.kind);
 
 // Strips along the lanes for as long as a fault holds; a bracket over the lanes that a fault of links separates.
 Q.drawFaultExtents = function (f, rows) {
-  const { ctx, C } = f;
+  const { ctx } = f;
   for (const row of rows) {
     let k = 0;
     for (const fault of row.lane.faults) {

@@ -123,7 +123,7 @@ function take(m, e, sent) {
     if (name === 'healed' || name === 'outside') m.faults.push({ id: 0, kind: name, t0: at, t1: at, e, took: true, text: m.text(e), lanes: [], from: [], to: [] });
     return;
   }
-  if (lane.kind === 'client') return takeClient(m, lane, e, name, a, b, c, d);
+  if (lane.kind === 'client') return takeClient(m, lane, e, name, a, b, c);
   const glyph = (shape, label) => lane.glyphs.push({ e, t: at, shape, label });
   switch (name) {
     case 'started': setRole(m, lane, e, 'recovering'); glyph('start', ''); break;
@@ -191,7 +191,7 @@ function decide(m, z, e) {
   if (entry && entry.decided < 0) entry.decided = e;
 }
 
-function takeClient(m, lane, e, name, a, b, c, d) {
+function takeClient(m, lane, e, name, a, b, c) {
   const at = m.t[e], text = m.text(e);
   if (name === 'attached') lane.session.push({ t: at, e, state: 'on', node: a, timeout: b * 1000, touches: [at] });
   const now = lane.session[lane.session.length - 1];

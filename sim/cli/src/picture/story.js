@@ -1,4 +1,3 @@
-/* global Q */
 // The story of a simulated run: charts of the whole run above the diagram, and its summary in the side panel.
 (function () {
   const AXIS = 18, BAND = 15, FAULT = 13, CHART = 42, GAP = 4, RIGHT = 10;
@@ -28,7 +27,7 @@
 
   Q.storyCharts = function (app) {
     const { v, m } = app, { story, timeline } = m.about;
-    const canvas = document.getElementById('story'), c = canvas.getContext('2d'), tip = document.getElementById('tip');
+    const canvas = /** @type {HTMLCanvasElement} */ (document.getElementById('story')), c = canvas.getContext('2d'), tip = document.getElementById('tip');
     const start = m.start / 1000, end = m.end / 1000, step = timeline.interval_ms;
     let width = 0, targets = [], drag = null;
     const x = (ms) => Q.LEFT + Math.min(1, Math.max(0, (ms - start) / Math.max(end - start, 1))) * (width - Q.LEFT - RIGHT);
@@ -136,6 +135,7 @@
       c.font = Q.FONT;
       const bars = faultBars(story, x, (words) => c.measureText(words).width);
       const faultLines = bars.reduce((lines, bar) => Math.max(lines, bar.line + 1), 1);
+      /** @type {[string, number, (top: number) => void][]} */
       const rows = [
         ['leader', BAND, drawLeaders],
         ['faults', faultLines * FAULT, (top) => drawFaults(top, bars)],
