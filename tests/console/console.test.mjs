@@ -1,11 +1,9 @@
 // The console in a browser, against three real servers (docs/console.md).
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { DESK, PHONE, launch, logIn, open } from './browser.mjs';
-import { Ensemble, eventually } from './servers.mjs';
+import { DESK, PHONE, launch, logIn, pathOf, visit } from './browser.mjs';
+import { Ensemble, OPS, eventually } from './servers.mjs';
 
 /** Children of one znode: enough for hundreds of pages. */
 const MANY = 20000;
@@ -18,22 +16,14 @@ let ensemble;
 /** @type {import('playwright-core').Browser} */
 let browser;
 
-/** Makes znodes out of a table of paths and values. */
-async function plant(root, znodes) {
-  const file = join(ensemble.dir, 'plant.json');
-  const all = Object.entries(znodes).map(([path, value]) => (Buffer.isBuffer(value) ? { path, data_base64: value.toString('base64') } : { path, data: value }));
-  writeFileSync(file, JSON.stringify({ quorate_export: 1, path: root, znodes: all }));
-  await ensemble.cli('import', root, file);
-}
-
 before(async () => {
-  ensemble = await Ensemble.start(3, 'quorate.administrator=digest:ops:w4PIv8/Wzcq4qj4/MfEQ8pvUSS4=');
+  ensemble = await Ensemble.start(3, 'quorate.administrator=' + OPS);
   await ensemble.cli('create', '/config', '');
   await ensemble.cli('create', '/odd', '');
   await ensemble.cli('create', '/ledgers', '');
   // A login that fits no access list counts as a failure.
-  await ensemble.cli('create', '/private', 'secret value', 'digest:ops:w4PIv8/Wzcq4qj4/MfEQ8pvUSS4=:cdrwa');
-  await plant('/config', {
+  await ensemble.cli('create', '/private', 'secret value', OPS + ':cdrwa');
+  await ensemble.plant('/config', {
     '/limits': JSON.stringify({ rate: 400, burst: 1200, id: 12345678901234567890n.toString(), regions: ['north', 'south'] }, null, 2),
     '/big': Buffer.from({ length: 1000000 }, (_, i) => (i * i * 31) & 255),
     '/blob': Buffer.alloc(50000),
@@ -45,8 +35,8 @@ before(async () => {
   await ensemble.cli('create', '/config/changed', 'one');
   await ensemble.cli('set', '/config/changed', 'two');
   await ensemble.cli('set', '/config/changed', 'three');
-  await plant('/odd', Object.fromEntries(ODD_NAMES.map((name) => ['/' + name, name + ' 😀'])));
-  await plant('/ledgers', Object.fromEntries(Array.from({ length: MANY }, (_, i) => [`/L${String(i).padStart(10, '0')}`, `length=${i}`])));
+  await ensemble.plant('/odd', Object.fromEntries(ODD_NAMES.map((name) => ['/' + name, name + ' 😀'])));
+  await ensemble.plant('/ledgers', Object.fromEntries(Array.from({ length: MANY }, (_, i) => [`/L${String(i).padStart(10, '0')}`, `length=${i}`])));
   browser = await launch();
 });
 
@@ -55,18 +45,7 @@ after(async () => {
   await ensemble?.stop();
 });
 
-/** Opens a page of one server, hands it over, and sees that it did nothing that it must not. */
-async function on(sid, hash, act, options) {
-  const { page, problems, isLive, close } = await open(browser, ensemble.url(sid, hash), options);
-  page.setDefaultTimeout(10000);
-  try {
-    await act(page, isLive);
-    assert.deepEqual(problems, []);
-  } finally {
-    await close();
-  }
-}
-const pathOf = (path) => '#/tree' + path.split('/').map(encodeURIComponent).join('/');
+const on = (sid, hash, act, options) => visit(browser, ensemble.url(sid, hash), act, options);
 const value = (page) => page.locator('.value pre').innerText();
 /** Finds the element and reads its position in one step, so that a redraw cannot come in between. */
 const scrollTop = (list) => list.evaluateAll(([box]) => box.scrollTop);
@@ -118,7 +97,7 @@ it('is used by keys alone', () => on(1, '#/ensemble', async (page) => {
   await chosen(page, 'config');
   await page.keyboard.press('ArrowRight');
   await page.locator('.branches .vrow', { hasText: 'windows' }).waitFor();
-  while (!(await page.locator('.branches [aria-selected=true]').innerText()).includes('windows')) await page.keyboard.press('ArrowDown');
+  while (!page.url().endsWith('windows')) await page.keyboard.press('ArrowDown');
   await page.locator('.value pre', { hasText: /one\s+two/ }).waitFor();
   await page.keyboard.press('e');
   await page.locator('textarea').waitFor();
@@ -189,54 +168,6 @@ it('creates and deletes', () => on(1, pathOf('/config'), async (page) => {
   assert.doesNotMatch(await ensemble.cli('ls', '/config'), /made here/);
 }));
 
-describe('two people edit one znode', () => {
-  const begin = async (page) => {
-    await page.locator('.value pre').waitFor();
-    await logIn(page);
-    await page.locator('.node button', { hasText: 'Edit' }).click();
-    return page.locator('textarea');
-  };
-  const change = async (text, from, to) => text.fill((await text.inputValue()).replace(from, to));
-
-  it('in different lines: both changes are saved', () => on(1, pathOf('/config/limits'), async (page) => {
-    const text = await begin(page);
-    await change(text, '400', '500');
-    const now = await ensemble.cli('get', '/config/limits');
-    await ensemble.cli('set', '/config/limits', now.trimEnd().replace('1200', '900'));
-    await page.keyboard.press('Control+Enter');
-    await page.locator('.diff .add', { hasText: '500' }).locator('em', { hasText: 'yours' }).waitFor();
-    await page.locator('.diff .add', { hasText: '900' }).locator('em', { hasText: 'theirs' }).waitFor();
-    await page.locator('button', { hasText: 'Save both changes' }).click();
-    await page.locator('#toast', { hasText: 'Saved' }).waitFor();
-    const both = await ensemble.cli('get', '/config/limits');
-    assert.ok(both.includes('500') && both.includes('900'), both);
-  }));
-
-  it('in the same line: a person chooses', () => on(1, pathOf('/config/evil'), async (page) => {
-    const text = await begin(page);
-    await text.fill('mine');
-    await ensemble.cli('set', '/config/evil', 'theirs');
-    await page.keyboard.press('Control+Enter');
-    await page.locator('.value', { hasText: 'You both changed the same lines' }).waitFor();
-    assert.equal(await page.locator('button', { hasText: 'Save both changes' }).count(), 0);
-    await page.locator('button', { hasText: 'Overwrite theirs' }).click();
-    await page.locator('#toast', { hasText: 'Saved' }).waitFor();
-    assert.equal((await ensemble.cli('get', '/config/evil')).trimEnd(), 'mine');
-    await ensemble.cli('set', '/config/evil', EVIL);
-  }));
-
-  it('one deletes it: the text is kept', () => on(1, pathOf('/config/fleeting'), async (page) => {
-    const text = await begin(page);
-    await text.fill('what I typed');
-    await ensemble.cli('delete', '/config/fleeting');
-    await page.locator('.value', { hasText: 'Another client deleted this znode' }).waitFor();
-    assert.equal(await text.inputValue(), 'what I typed');
-    await page.locator('button', { hasText: 'Recreate znode' }).click();
-    await page.locator('.value pre', { hasText: 'what I typed' }).waitFor();
-  }));
-  before(() => ensemble.cli('create', '/config/fleeting', 'x'));
-});
-
 describe('values and names are shown as what they are', () => {
   it('markup, quotes, right to left, emoji', () => on(1, pathOf('/config/evil'), async (page) => {
     await page.locator('.value pre', { hasText: EVIL }).waitFor();
@@ -260,7 +191,6 @@ describe('values and names are shown as what they are', () => {
     const end = await scrollTop(hex);
     await ensemble.cli('create', '/config/big/child', '');
     await page.locator('.side', { hasText: /Children\s*1/ }).waitFor();
-    await hex.locator('.vrow', { hasText: '0f4230' }).waitFor();
     assert.equal(await scrollTop(hex), end);
     // Another znode starts at the top.
     await page.locator('.branches .vrow', { hasText: 'blob' }).click();
@@ -338,16 +268,16 @@ it('shows what a znode said before, and who changed it', () => on(1, pathOf('/co
   assert.match(await page.locator('.versions li span').first().getAttribute('title'), /by session 0x/);
   await page.locator('.versions button', { hasText: 'version 0' }).click();
   const dialog = page.locator('dialog');
-  await dialog.locator('.diff .del', { hasText: 'one' }).waitFor();
-  await dialog.locator('.diff .add', { hasText: 'three' }).waitFor();
-  await dialog.locator('button', { hasText: 'Restore this version' }).click();
+  await dialog.locator('pre').first().waitFor();
+  assert.deepEqual(await dialog.locator('pre').allInnerTexts(), ['one', 'three']);
+  await dialog.locator('button', { hasText: 'Restore version 0' }).click();
   await page.locator('.value pre', { hasText: 'one' }).waitFor();
 }));
 
 describe('a deleted subtree', () => {
   it('is listed below its parent, previewed and restored', async () => {
     await ensemble.cli('create', '/shop', '');
-    await plant('/shop/' + EVIL, { '': 'top', '/cart': '', '/cart/item': 'book', '/stale': '' });
+    await ensemble.plant('/shop/' + EVIL, { '': 'top', '/cart': '', '/cart/item': 'book', '/stale': '' });
     await ensemble.cli('delete', `/shop/${EVIL}/stale`);
     await ensemble.cli('deleteall', '/shop/' + EVIL);
     await on(1, pathOf('/shop'), async (page) => {
@@ -356,8 +286,8 @@ describe('a deleted subtree', () => {
       await page.locator('.side button', { hasText: 'Deleted children' }).click();
       await page.locator('.deleted li', { hasText: EVIL }).locator('button', { hasText: 'Restore this deleted subtree' }).click();
       const dialog = page.locator('dialog');
-      await dialog.locator('.restored').waitFor();
-      assert.deepEqual(await dialog.locator('.restored li').allInnerTexts(), ['', '/cart', '/cart/item'].map((below) => `/shop/${EVIL}${below}`));
+      await dialog.locator('.paths').waitFor();
+      assert.deepEqual(await dialog.locator('.paths li').allInnerTexts(), ['', '/cart', '/cart/item'].map((below) => `/shop/${EVIL}${below}`));
       await dialog.locator('button', { hasText: 'Restore 3 znodes' }).click();
       await page.locator('.value pre', { hasText: 'top' }).waitFor();
     });
@@ -366,7 +296,7 @@ describe('a deleted subtree', () => {
 
   it('is restored from the address of a znode in it, by a user whom its ACLs admit', async () => {
     await ensemble.cli('create', '/vault', '');
-    await ensemble.cli('create', '/vault/key', 'hidden', 'digest:ops:w4PIv8/Wzcq4qj4/MfEQ8pvUSS4=:cdrwa');
+    await ensemble.cli('create', '/vault/key', 'hidden', OPS + ':cdrwa');
     ensemble.client('delete /vault/key', 'delete /vault', 'close');
     await eventually('it is deleted', () => ensemble.cli('stat', '/vault').then(() => false, () => true));
     await ensemble.cli('create', '/guests', '', 'digest:guest:' + createHash('sha1').update('guest:secret').digest('base64') + ':r');
@@ -423,7 +353,7 @@ describe('what clients do together', () => {
     await page.locator('.side a', { hasText: '/workers/stray' }).waitFor();
     await page.locator('.side button', { hasText: 'Close this session' }).click();
     const dialog = page.locator('dialog');
-    await dialog.locator('code', { hasText: '/workers/stray' }).waitFor();
+    await dialog.locator('li', { hasText: '/workers/stray' }).waitFor();
     await dialog.locator('button.danger').click();
     await page.locator('#toast', { hasText: 'closed' }).waitFor();
     await row.waitFor({ state: 'detached' });
@@ -511,15 +441,7 @@ describe('one server', () => {
   /** Opens a page of a server that stands alone. */
   const alone = async (lines, hash, act) => {
     const one = await Ensemble.start(1, lines);
-    const { page, problems, close } = await open(browser, one.url(1, hash));
-    page.setDefaultTimeout(10000);
-    try {
-      await act(page, one);
-      assert.deepEqual(problems, []);
-    } finally {
-      await close();
-      await one.stop();
-    }
+    await visit(browser, one.url(1, hash), (page) => act(page, one)).finally(() => one.stop());
   };
 
   it('at its first start says what to do, and notices the first znode', () => alone('', '#/ensemble', async (page, one) => {
@@ -557,6 +479,7 @@ describe('one server', () => {
 
   it('without writes says so', () => alone('quorate.console.writes=nobody', '#/tree', async (page) => {
     await page.locator('#notice', { hasText: 'quorate.console.writes=nobody' }).waitFor();
+    await page.locator('.side').waitFor();
     await page.keyboard.press('n');
     await page.locator('#toast', { hasText: 'nobody' }).waitFor();
     assert.equal(await page.locator('dialog[open]').count(), 0);

@@ -24,7 +24,7 @@ try {
   await page.locator('.branches [aria-selected=true]').waitFor();
   await page.screenshot({ path: `${docs}/console-tree.png` });
   await page.goto(ensemble.url(await ensemble.leader(), '#/recipes'));
-  await page.locator('.recipes', { hasText: 'reports-1' }).waitFor();
+  await page.locator('.recipes', { hasText: 'reports-' }).waitFor();
   await page.locator('.recipes', { hasText: 'billing-2' }).waitFor();
   await page.screenshot({ path: `${docs}/console-recipes.png` });
 } finally {

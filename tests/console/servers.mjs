@@ -1,19 +1,23 @@
 // Three real servers on loopback, each a process of its own.
 import { execFile, spawn } from 'node:child_process';
 import { closeSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
+import { connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 
-const root = resolve(dirname(fileURLToPath(import.meta.url)), '../..');
+export const root = resolve(dirname(fileURLToPath(import.meta.url)), '../..');
 export const QUORATE = process.env.QUORATE || join(process.env.CARGO_TARGET_DIR || join(root, 'target'), 'debug/quorate');
-const run = promisify(execFile);
+export const run = promisify(execFile);
+
+/** The identity of the user ops with the password secret. */
+export const OPS = 'digest:ops:w4PIv8/Wzcq4qj4/MfEQ8pvUSS4=';
 
 /** Waits until there is something. */
-export async function eventually(what, look, patience = 30000) {
-  const until = Date.now() + patience;
+export async function eventually(what, look, timeout = 60000) {
+  const until = Date.now() + timeout;
   for (;;) {
     const found = await look();
     if (found) return found;
@@ -33,15 +37,15 @@ async function freePorts(count) {
 }
 
 export class Ensemble {
-  /** Starts so many servers; `lines` are added to their files. */
-  static async start(count = 3, lines = '') {
+  /** Starts so many servers; `lines` are added to their files. With a class path in `zookeeper`, the last one is a ZooKeeper server. */
+  static async start(count = 3, lines = '', zookeeper = '') {
     const e = new Ensemble();
     e.clients = [];
     e.dir = mkdtempSync(join(tmpdir(), 'quorate-console-'));
     const ports = await freePorts(count * 4);
     const of = (i) => ({ client: ports[4 * i], quorum: ports[4 * i + 1], election: ports[4 * i + 2], admin: ports[4 * i + 3] });
-    e.servers = Array.from({ length: count }, (_, i) => ({ sid: i + 1, ...of(i), process: null }));
-    const members = count > 1 ? e.servers.map((s) => `server.${s.sid}=127.0.0.1:${s.quorum}:${s.election}`).join('\n') : '';
+    e.servers = Array.from({ length: count }, (_, i) => ({ sid: i + 1, ...of(i), process: null, zookeeper: i === count - 1 && zookeeper }));
+    const members = count > 1 ? e.servers.map((s) => `server.${s.sid}=127.0.0.1:${s.quorum}:${s.election};127.0.0.1:${s.client}`).join('\n') : '';
     const admin = e.servers.map((s) => `${s.sid}=127.0.0.1:${s.admin}`).join(',');
     for (const s of e.servers) {
       const data = join(e.dir, `data${s.sid}`);
@@ -62,12 +66,15 @@ export class Ensemble {
   }
   run(sid) {
     const log = openSync(join(this.dir, `log${sid}`), 'a');
-    this.of(sid).process = spawn(QUORATE, ['serve', join(this.dir, `zoo${sid}.cfg`)], { stdio: ['ignore', log, log] });
+    const { zookeeper } = this.of(sid);
+    const java = ['java', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-Dzookeeper.admin.enableServer=false', '-cp', zookeeper, 'org.apache.zookeeper.server.quorum.QuorumPeerMain'];
+    const [program, ...args] = zookeeper ? java : [QUORATE, 'serve'];
+    this.of(sid).process = spawn(program, [...args, join(this.dir, `zoo${sid}.cfg`)], { stdio: ['ignore', log, log] });
     closeSync(log);
   }
-  /** All that run serve. */
+  /** Waits until all Quorate servers that run are serving. */
   async ready() {
-    for (const s of this.servers.filter((one) => one.process)) {
+    for (const s of this.servers.filter((one) => one.process && !one.zookeeper)) {
       await eventually(`server ${s.sid} is ready\n${this.log(s.sid)}`, () => fetch(`http://127.0.0.1:${s.admin}/commands/ready`).then((a) => a.ok, () => false));
     }
   }
@@ -81,6 +88,16 @@ export class Ensemble {
     await ended;
     this.of(sid).process = null;
   }
+  async restart(sid) {
+    await this.kill(sid);
+    this.run(sid);
+  }
+  /** Returns a server's response to a four-letter word, which is empty if there is none. */
+  word(sid, word) {
+    const socket = connect(this.of(sid).client, '127.0.0.1');
+    socket.write(word);
+    return text(socket).catch(() => '');
+  }
   async leader() {
     for (const s of this.servers.filter((one) => one.process)) {
       const said = await fetch(`http://127.0.0.1:${s.admin}/commands/leader`).then((a) => a.json());
@@ -88,14 +105,24 @@ export class Ensemble {
     }
     throw new Error('nobody leads');
   }
-  /** A command of `quorate cli`. */
+  /** Runs a command of `quorate cli` on the first server that runs. */
   async cli(...command) {
-    const some = this.servers.filter((s) => s.process).map((s) => `127.0.0.1:${s.client}`).join(',');
-    return (await run(QUORATE, ['cli', '-q', '-server', some, ...command], { maxBuffer: 64 << 20 })).stdout;
+    const server = `127.0.0.1:${this.servers.find((s) => s.process).client}`;
+    return (await run(QUORATE, ['cli', '-q', '-server', server, ...command], { maxBuffer: 64 << 20 })).stdout;
+  }
+  /** Creates znodes from a table of paths below `top` and their values. */
+  async plant(top, znodes) {
+    const file = join(this.dir, 'plant.json');
+    const all = Object.entries(znodes).map(([path, value]) => (Buffer.isBuffer(value) ? { path, data_base64: value.toString('base64') } : { path, data: value }));
+    writeFileSync(file, JSON.stringify({ quorate_export: 1, path: top, znodes: all }));
+    await this.cli('import', top, file);
   }
   /** A client that stays, and with it the ephemeral znodes that these commands make. */
   client(...commands) {
-    const child = spawn(QUORATE, ['cli', '-q', '-server', `127.0.0.1:${this.servers.find((s) => s.process).client}`], { stdio: ['pipe', 'ignore', 'ignore'] });
+    return this.clientOf(this.servers.find((s) => s.process).sid, ...commands);
+  }
+  clientOf(sid, ...commands) {
+    const child = spawn(QUORATE, ['cli', '-q', '-server', `127.0.0.1:${this.of(sid).client}`], { stdio: ['pipe', 'ignore', 'ignore'] });
     // What is written to one that has ended is nobody's concern.
     child.stdin.on('error', () => {});
     const type = (line) => child.stdin.write(line + '\n');

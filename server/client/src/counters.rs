@@ -3,7 +3,10 @@
 //! The counter is the number of children ever created. No request sets it, so a temporary child is created and deleted
 //! repeatedly.
 
+use std::collections::BTreeMap;
+
 use quorate_core::wire::records::Stat;
+use quorate_support::text::name;
 
 use crate::failure::{At as _, Outcome};
 use crate::subtree::Progress;
@@ -63,4 +66,42 @@ pub fn raise(client: &Client, lag: &Lag, progress: &mut Progress) -> Outcome<Res
         missing -= times as u64;
     }
     Ok(Ok(()))
+}
+
+/// Returns the highest sequence number under each parent of znodes with sequential names.
+pub fn highest_numbers<'a>(znodes: impl Iterator<Item = &'a str>) -> BTreeMap<String, u64> {
+    let mut highest = BTreeMap::new();
+    for (parent, number) in znodes.filter_map(|path| paths::parent(path).zip(number(path))) {
+        let entry = highest.entry(parent.to_owned()).or_insert(number);
+        *entry = number.max(*entry);
+    }
+    highest
+}
+
+/// Makes new sequential names sort after the imported ones. An export has no counters, and a name can end in ten digits
+/// by chance, so a counter that cannot be raised is only a warning.
+pub fn raise_above(client: &Client, numbers: &BTreeMap<String, u64>, mut warn: impl FnMut(String)) -> Outcome {
+    let mut progress = Progress::new("raising sequence counters: created and deleted");
+    let mut budget = TOTAL_MAX;
+    for (parent, highest) in numbers {
+        let counter = match client.exists(parent, false) {
+            Err(Error::Refused(_)) => None,
+            stat => stat.at(parent)?.as_ref().map(of),
+        };
+        let missing = (highest + 1).saturating_sub(counter.unwrap_or(0));
+        if missing == 0 {
+            continue;
+        }
+        let lag = Lag { parent: parent.clone(), missing };
+        if counter.is_some() && missing <= budget && raise(client, &lag, &mut progress)?.is_ok() {
+            budget -= missing;
+        } else {
+            warn(format!(
+                "the sequence counter of {} was not raised to {highest}: new sequential znodes there may \
+                 collide with imported ones or sort before them",
+                name(parent)
+            ));
+        }
+    }
+    Ok(())
 }

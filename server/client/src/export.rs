@@ -30,14 +30,44 @@ struct Znode<'a> {
     acl: Option<Vec<AclEntry<'a>>>,
 }
 
+/// The text of an export, which is built znode by znode.
+#[derive(Debug)]
+pub struct ExportText {
+    root: String,
+    /// The text that has not been taken yet.
+    pub text: String,
+    znodes: u64,
+}
+
+impl ExportText {
+    /// Starts the export of the subtree `root`.
+    #[must_use]
+    pub fn new(root: &str) -> Self {
+        let text = format!("{{\"quorate_export\":{FORMAT},\"path\":{},\"znodes\":[", text::json(&root));
+        Self { root: root.to_owned(), text, znodes: 0 }
+    }
+
+    /// Adds a znode of the subtree, after its parent.
+    pub fn add(&mut self, path: &str, data: Option<&[u8]>, acl: Option<&[Acl<'_>]>) {
+        let path = paths::relative(path, &self.root).expect("an export holds only its own subtree");
+        self.text += if self.znodes == 0 { "\n" } else { ",\n" };
+        self.text += &text::json(&Znode { path, value: Value::new(data), acl: acl.map(text::acl_entries) });
+        self.znodes += 1;
+    }
+
+    /// Ends the document, and returns its number of znodes.
+    pub fn finish(&mut self) -> u64 {
+        self.text += "\n]}\n";
+        self.znodes
+    }
+}
+
 /// An export that is being written. If it is dropped before [`Export::finish`] has succeeded, its file is removed.
 #[derive(Debug)]
 pub struct Export {
-    root: String,
     /// The destination, or `None` for standard output.
     file: Option<(PathBuf, File)>,
-    buffer: String,
-    znodes: u64,
+    buffer: ExportText,
 }
 
 fn write_error(file: &Path, error: &io::Error) -> Failure {
@@ -57,34 +87,30 @@ impl Export {
             let opened = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
             opened.map(|file| (path.to_owned(), file)).map_err(|e| write_error(path, &e))
         };
-        let buffer = format!("{{\"quorate_export\":{FORMAT},\"path\":{},\"znodes\":[", text::json(&root));
-        Ok(Self { root: root.to_owned(), file: file.map(open).transpose()?, buffer, znodes: 0 })
+        Ok(Self { file: file.map(open).transpose()?, buffer: ExportText::new(root) })
     }
 
     /// Adds a znode of the subtree, after its parent.
     pub fn add(&mut self, path: &str, data: Option<&[u8]>, acl: Option<&[Acl<'_>]>) -> Outcome {
-        let path = paths::relative(path, &self.root).expect("an export holds only its own subtree");
-        self.buffer += if self.znodes == 0 { "\n" } else { ",\n" };
-        self.buffer += &text::json(&Znode { path, value: Value::new(data), acl: acl.map(text::acl_entries) });
-        self.znodes += 1;
-        if self.buffer.len() >= BUFFER { self.flush() } else { Ok(()) }
+        self.buffer.add(path, data, acl);
+        if self.buffer.text.len() >= BUFFER { self.flush() } else { Ok(()) }
     }
 
     /// Completes the export, and reports its size and the number of `ephemeral` znodes that were left out.
     pub fn finish(mut self, ephemeral: usize) -> Outcome {
-        self.buffer += "\n]}\n";
+        let znodes = self.buffer.finish();
         self.flush()?;
         if let Some((path, file)) = &self.file {
             file.sync_all().map_err(|e| write_error(path, &e))?;
         }
         self.file = None;
         let skipped = if ephemeral == 0 { String::new() } else { format!("; {ephemeral} ephemeral skipped") };
-        print_error(&format!("exported {}{skipped}", text::count(self.znodes, "znode")));
+        print_error(&format!("exported {}{skipped}", text::count(znodes, "znode")));
         Ok(())
     }
 
     fn flush(&mut self) -> Outcome {
-        let text = std::mem::take(&mut self.buffer);
+        let text = std::mem::take(&mut self.buffer.text);
         match &mut self.file {
             Some((path, file)) => file.write_all(text.as_bytes()).map_err(|e| write_error(path, &e)),
             None if output::print_bytes(text.as_bytes()) => Ok(()),

@@ -14,6 +14,7 @@ pub mod four_letter;
 pub mod frame_limit;
 mod frames;
 pub mod health;
+pub mod import;
 mod keeper;
 pub mod leaves;
 mod link;

@@ -54,7 +54,9 @@ pub enum Write<'a> {
 }
 
 impl<'a> Write<'a> {
-    fn request(self, path: Option<JStr<'a>>) -> Request<'a> {
+    /// Returns the request for the znode at `path`, which includes any chroot.
+    #[must_use]
+    pub fn request(self, path: Option<JStr<'a>>) -> Request<'a> {
         match self {
             Self::Create { data, acl, mode } => {
                 let acl = if acl.is_empty() { vec![Acl::world(perm::ALL)] } else { acl.to_vec() };
@@ -179,26 +181,24 @@ impl Client {
 
     /// Deletes znodes atomically in one multi. The inner error gives the first path that could not be deleted, and why.
     pub fn delete_together(&self, paths: &[String]) -> Result<std::result::Result<(), (String, ErrorCode)>> {
-        self.delete_exactly(&paths.iter().map(|path| (path.clone(), -1)).collect::<Vec<_>>())
-    }
-
-    /// Deletes znodes atomically in one multi, each only if it has the given version. The inner error gives the first
-    /// path that could not be deleted, and why.
-    pub fn delete_exactly(&self, znodes: &[(String, i32)]) -> Result<std::result::Result<(), (String, ErrorCode)>> {
-        let parts = znodes.iter().map(|(path, version)| {
-            Ok(Request::Delete { path: Some(self.server_path(path)?.into()), version: *version })
-        });
-        let failed = self.multi(parts.collect::<Result<_>>()?)?;
-        Ok(failed.and_then(|(index, code)| Some((znodes.get(index)?.0.clone(), code))).map_or(Ok(()), Err))
+        let delete = |path: &String| Ok(Request::Delete { path: Some(self.server_path(path)?.into()), version: -1 });
+        let failed = self.multi(paths.iter().map(delete).collect::<Result<_>>()?)?;
+        Ok(failed.and_then(|(index, code)| Some((paths.get(index)?.clone(), code))).map_or(Ok(()), Err))
     }
 
     /// Sends a multi whose paths include any chroot. If it fails, returns the index of the part that failed, and why.
     pub fn multi(&self, parts: Vec<Request<'_>>) -> Result<Option<(usize, ErrorCode)>> {
+        self.transact(parts).map(std::result::Result::err)
+    }
+
+    /// Like [`Client::multi`]. If it succeeds and its last part sets data, returns the new stat.
+    pub fn transact(&self, parts: Vec<Request<'_>>) -> Result<std::result::Result<Option<Stat>, (usize, ErrorCode)>> {
         self.ask(&Request::Multi(parts), None, |response| {
             let Response::Multi(results) = response else { return None };
-            Some(results.iter().enumerate().find_map(|(index, result)| match result {
-                MultiResult::Error(code) if *code != ErrorCode::Ok => Some((index, *code)),
-                _ => None,
+            Some(results.iter().enumerate().try_fold(None, |_, (index, result)| match result {
+                MultiResult::Error(code) if *code != ErrorCode::Ok => Err((index, *code)),
+                MultiResult::SetData(stat) => Ok(Some(*stat)),
+                _ => Ok(None),
             }))
         })
     }

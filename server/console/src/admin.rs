@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use crate::caller::Caller;
 use crate::request::{Request, RequestExt as _};
 use crate::response::{ApiError, ApiResponse, ApiResult};
-use crate::tree::{TreeView, session_id};
+use crate::tree::{TreeView, session_of};
 use crate::{Shared, lock, write};
 
 /// How long to wait for a leader transfer to complete.
@@ -133,10 +133,7 @@ fn session_exists(view: &TreeView<'_>, session: SessionId) -> bool {
 /// Handles `DELETE sessions?id=`: closes a session, which its client sees as an expiry. ZooKeeper lets only a session's
 /// own client close it, so the console takes the session over first.
 pub(super) fn close(shared: &Shared, caller: &Caller, request: &Request) -> ApiResult {
-    let text = request.required("id")?;
-    let id = session_id(text).ok_or_else(|| {
-        ApiError::new(400, format!("invalid session id {text:?}: expected a hexadecimal number such as 0x1000…"))
-    })?;
+    let id = session_of(request)?.ok_or_else(|| ApiError::new(400, "the parameter id is missing"))?;
     let owned = authorize(shared, caller, move |view| {
         if !session_exists(view, id) {
             return Err(ApiError::new(404, format!("session {id} does not exist or has ended")));

@@ -106,12 +106,14 @@ impl ChildListCache {
     pub(super) fn evict_idle(&mut self) {
         self.0.retain(|cached| cached.used.elapsed() < IDLE_TIMEOUT);
     }
-    fn find(&mut self, path: &str, state: ListVersion) -> Option<Arc<Names>> {
+    /// Returns the names, and for how long they may have been outdated.
+    fn find(&mut self, path: &str, state: ListVersion) -> Option<(Arc<Names>, Duration)> {
         let cached = self.0.iter_mut().find(|cached| cached.path == path && cached.state.0 == state.0)?;
         let fresh = cached.state == state
             || cached.names.len() > BATCH_SIZE && cached.read.elapsed() < STALE_TTL.max(cached.took * 10);
         cached.used = Instant::now();
-        fresh.then(|| Arc::clone(&cached.names))
+        let age = if cached.state == state { Duration::ZERO } else { cached.read.elapsed() };
+        fresh.then(|| (Arc::clone(&cached.names), age))
     }
     fn insert(&mut self, cached: CachedList, limit: usize) {
         self.0.retain(|other| other.path != cached.path);
@@ -177,8 +179,8 @@ fn scan<T>(
 }
 
 /// Returns the sorted names of a znode's children, if they fit in memory. A long list that changes constantly may be
-/// slightly out of date.
-fn sorted_names(shared: &Shared, caller: &Caller, path: &str) -> ApiResult<Option<Arc<Names>>> {
+/// out of date, by at most the returned time.
+fn sorted_names(shared: &Shared, caller: &Caller, path: &str) -> ApiResult<Option<(Arc<Names>, Duration)>> {
     let (wanted, max) = (path.to_owned(), names_max(shared));
     let now = shared.view(caller, move |view| Ok(state(&view.readable(&wanted)?)))?;
     if let Some(names) = shared.child_lists().find(path, now) {
@@ -203,7 +205,7 @@ fn sorted_names(shared: &Shared, caller: &Caller, path: &str) -> ApiResult<Optio
     let (names, took, now) = (Arc::new(names), began.elapsed(), Instant::now());
     let cached = CachedList { path: path.to_owned(), state, names: Arc::clone(&names), took, read: now, used: now };
     shared.child_lists().insert(cached, max);
-    Ok(Some(names))
+    Ok(Some((names, Duration::ZERO)))
 }
 
 /// Selects one page from names that pass in their order.
@@ -267,15 +269,15 @@ pub(super) fn children(shared: &Shared, caller: &Caller, request: &Request) -> A
     let (filter, near) = (&request.parameter("filter").unwrap_or_default().to_lowercase(), request.parameter("near"));
     let from = request.number("from")?.or_else(|| near.is_none().then_some(0));
     let empty = Page { filter, near, limit, from, ..Page::default() };
-    let (page, total, is_sorted) = if let Some(names) = sorted_names(shared, caller, &path)? {
-        (empty.of_sorted(&names), names.len(), true)
+    let (page, total, is_sorted, age) = if let Some((names, age)) = sorted_names(shared, caller, &path)? {
+        (empty.of_sorted(&names), names.len(), true, age)
     } else {
         let take = |page: &mut Page<'_>, more: &Names| {
             more.iter().for_each(|name| page.take(name));
             if page.is_complete() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         };
         let (page, (.., total), _) = scan((shared, caller, &path), || empty.clone(), take)?;
-        (page, total as usize, false)
+        (page, total as usize, false, Duration::ZERO)
     };
     let Page { count, at, from, names: wanted, .. } = page;
     let (from, count) =
@@ -296,6 +298,7 @@ pub(super) fn children(shared: &Shared, caller: &Caller, request: &Request) -> A
             "from": from,
             "at": at,
             "sorted": is_sorted,
+            "names_age_ms": age.as_millis() as u64,
             "children": rows,
         }))
     })?;

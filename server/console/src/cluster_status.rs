@@ -27,11 +27,14 @@ pub(super) struct ClusterStatus {
     cluster: Cluster,
     /// The admin servers of the other members, to which the page links when this server does not respond.
     consoles: BTreeMap<Sid, String>,
+    /// When the first member was asked, and when the last one had responded or timed out.
+    pub(super) began: Instant,
     pub(super) taken: Instant,
 }
 
 /// Queries this server and all other members.
 pub(super) fn collect(shared: &Shared) -> ApiResult<ClusterStatus> {
+    let began = Instant::now();
     let ensemble = shared.check(|source| source.peer.config().ensemble.as_deref().map(|now| Ensemble::clone(now)))?;
     let (config, sid) = (&shared.config.peer, shared.config.peer.sid);
     let cluster = match &ensemble {
@@ -56,7 +59,7 @@ pub(super) fn collect(shared: &Shared) -> ApiResult<ClusterStatus> {
     };
     let others = ensemble.iter().flat_map(|ensemble| &ensemble.members).filter(|member| member.sid != sid);
     let consoles = others.filter_map(|member| Some((member.sid, admin_address(&shared.config, member)?))).collect();
-    Ok(ClusterStatus { cluster, consoles, taken: Instant::now() })
+    Ok(ClusterStatus { cluster, consoles, began, taken: Instant::now() })
 }
 
 impl ClusterStatus {
@@ -126,6 +129,7 @@ impl ClusterStatus {
         let level = verdict.level.name();
         json!({
             "at": self.cluster.at,
+            "age_ms": self.began.elapsed().as_millis() as u64,
             "own": own.0,
             "verdict": { "level": level, "badge": verdict.badge, "text": verdict.text, "more": verdict.more },
             "findings": findings.iter().map(|f| json!({

@@ -34,15 +34,18 @@ const CURSOR_MAX: usize = 4096;
 /// The number of bytes of context shown after a match in a value. Half as many are shown before it.
 const CONTEXT_BYTES: usize = 32;
 
-/// Returns the offset of `needle` in `text`, ignoring ASCII case. `needle` must be in lower case. The time is linear in
-/// the length of `text`.
-fn position(text: &str, needle: &str) -> Option<usize> {
-    if text.len() < needle.len() { None } else { text.to_ascii_lowercase().find(needle) }
+/// Converts to lower case each letter that keeps its length in bytes, so that offsets stay valid in the original.
+fn fold(text: &str) -> String {
+    if text.is_ascii() {
+        return text.to_ascii_lowercase();
+    }
+    let lower = |c: char| c.to_lowercase().next().filter(|lower| lower.len_utf8() == c.len_utf8()).unwrap_or(c);
+    text.chars().map(lower).collect()
 }
 
-/// Returns the last character boundary at or before the offset `at`.
-fn floor_char_boundary(text: &str, at: usize) -> usize {
-    (0..=at.min(text.len())).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0)
+/// Returns the offset of the folded `needle` in `text`, ignoring case. The time is linear in the length of `text`.
+fn position(text: &str, needle: &str) -> Option<usize> {
+    if text.len() < needle.len() { None } else { fold(text).find(needle) }
 }
 
 /// The results and the position of a search in progress.
@@ -51,6 +54,8 @@ struct Search {
     paths: Vec<Value>,
     values: Vec<Value>,
     looked: usize,
+    /// The number of values that are longer than the part that was searched.
+    cut: usize,
     checkpoints: VecDeque<String>,
     done: bool,
 }
@@ -123,32 +128,27 @@ impl Search {
         kept.join("\n")
     }
 
-    /// Returns whether the search has as many matches as a response can hold.
-    fn is_full(&self, needle: &str) -> bool {
-        self.paths.len() >= HITS_MAX && (self.values.len() >= HITS_MAX || needle.len() < VALUE_QUERY_MIN)
+    /// Returns whether the search has as many matches as a response can hold. Going on would drop some.
+    fn is_full(&self) -> bool {
+        self.paths.len().max(self.values.len()) >= HITS_MAX
     }
 
     fn visit(&mut self, view: &TreeView<'_>, node: &NodeRef<'_>, path: &str, needle: &str) -> usize {
         self.looked += 1;
         let place = if needle.contains('/') { path } else { node.name() };
-        if self.paths.len() < HITS_MAX && position(place, needle).is_some() && !contains_path(&self.paths, path) {
+        if position(place, needle).is_some() && !contains_path(&self.paths, path) {
             self.paths.push(hit(view, node, path));
         }
         let data = node.data().unwrap_or_default();
         let data = &data[..data.len().min(VALUE_MAX)];
-        if data.is_empty()
-            || self.values.len() >= HITS_MAX
-            || needle.len() < VALUE_QUERY_MIN
-            || !view.permits(node, perm::READ)
-        {
+        if data.is_empty() || needle.len() < VALUE_QUERY_MIN || !view.permits(node, perm::READ) {
             return 1;
         }
-        // Changing the case of ASCII letters keeps their length, so an offset in the lower-case text is valid in the
-        // original.
+        self.cut += usize::from(node.data().is_some_and(|all| all.len() > VALUE_MAX));
         let text = String::from_utf8_lossy(data);
         if let Some(at) = position(&text, needle).filter(|_| !contains_path(&self.values, path)) {
-            let from = floor_char_boundary(&text, at.saturating_sub(CONTEXT_BYTES / 2));
-            let to = floor_char_boundary(&text, at + needle.len() + CONTEXT_BYTES);
+            let from = text.floor_char_boundary(at.saturating_sub(CONTEXT_BYTES / 2));
+            let to = text.floor_char_boundary(at + needle.len() + CONTEXT_BYTES);
             self.values.push(json!({ "path": path, "text": text[from..to] }));
         }
         1 + data.len() / 64
@@ -179,7 +179,7 @@ impl Search {
             if self.looked.is_multiple_of(CHECKPOINT_INTERVAL) {
                 self.checkpoint(&path);
             }
-            if self.is_full(needle) {
+            if self.is_full() {
                 break;
             }
         }
@@ -191,7 +191,7 @@ impl Search {
 /// of the previous response as `from`.
 pub(super) fn find(shared: &Shared, caller: &Caller, request: &Request) -> ApiResult {
     let exact = request.required("q")?.trim().to_owned();
-    let needle = exact.to_ascii_lowercase();
+    let needle = fold(&exact);
     if needle.is_empty() {
         return Err(ApiError::new(400, "the parameter q is empty: pass the text to search for in names and values"));
     }
@@ -208,14 +208,15 @@ pub(super) fn find(shared: &Shared, caller: &Caller, request: &Request) -> ApiRe
             next.run_batch(view, &part);
             Ok(next)
         })?;
-        if found.done || found.is_full(&needle) || Instant::now() > deadline || shared.is_stopping() {
+        if found.done || found.is_full() || Instant::now() > deadline || shared.is_stopping() {
             break;
         }
     }
     let next = (!found.done).then(|| found.cursor());
-    let Search { paths, values, looked, done, .. } = found;
+    let Search { paths, values, looked, cut, done, .. } = found;
     let body = json!({
-        "zxid": zxid.0, "exact": exact, "paths": paths, "values": values, "looked": looked, "done": done, "next": next,
+        "zxid": zxid.0, "exact": exact, "paths": paths, "values": values, "looked": looked, "cut": cut,
+        "done": done, "next": next,
     });
     Ok(ApiResponse::json(&body))
 }
@@ -238,7 +239,8 @@ mod tests {
     }
 
     #[test]
-    fn matching_ignores_ascii_case() {
+    fn matching_ignores_case() {
+        assert_eq!(position("İ Привет", &fold("пРИВЕТ")), Some(3));
         assert_eq!(
             (position("a Lock-1", "lock"), position("lock", "locks"), position("lo-lock", "lock")),
             (Some(2), None, Some(3))

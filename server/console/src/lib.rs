@@ -29,11 +29,14 @@ mod request;
 mod response;
 mod restore;
 mod route;
+mod seen;
 mod sessions;
 mod status;
 mod top;
+mod transfer;
 mod tree;
 mod versions;
+mod watches;
 mod write;
 mod znode;
 
@@ -41,7 +44,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::thread::{self, Thread};
+use std::thread::{self, JoinHandle, Thread};
 use std::time::{Duration, Instant};
 
 use quorate_client::health::report::{DiskUsage, ServerStatus};
@@ -66,9 +69,11 @@ use self::write::WriteSessions;
 const CONNECTIONS_MAX: usize = 64;
 /// How often the members are polled while a console page is open.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// The maximum age of a cached cluster status that is used to answer a request.
+/// The maximum number of polls in flight. A hung member holds up each for seconds, in which others may fail too.
+const POLLS_MAX: usize = 10;
+/// The maximum age of a cached cluster status that is used to answer a request while no page is open.
 const REQUEST_STATUS_TTL: Duration = Duration::from_millis(1500);
-/// The maximum age of a cached cluster status that is sent on an event stream.
+/// The maximum age of a cached cluster status while a page is open.
 const STREAM_STATUS_TTL: Duration = Duration::from_secs(5);
 
 /// The state shared by all threads of the console.
@@ -165,17 +170,26 @@ impl Shared {
     }
     /// Returns the current cluster status, polling the members unless the cached status is fresh.
     fn current_status(&self) -> ApiResult<Arc<ClusterStatus>> {
-        if let Some(cluster) = self.cached_status().filter(|cluster| cluster.taken.elapsed() < REQUEST_STATUS_TTL) {
-            return Ok(cluster);
+        match self.cached_status().filter(|cluster| self.is_watched() || cluster.taken.elapsed() < REQUEST_STATUS_TTL) {
+            Some(cluster) => Ok(cluster),
+            None => self.poll_members(),
         }
-        let cluster = Arc::new(cluster_status::collect(self)?);
-        *lock(&self.cluster) = Some(Arc::clone(&cluster));
-        Ok(cluster)
+    }
+    fn is_watched(&self) -> bool {
+        self.viewers.load(Ordering::SeqCst) > 0
+    }
+    /// Polls the members, and caches their status unless a later poll has finished first. Returns the newer one.
+    fn poll_members(&self) -> ApiResult<Arc<ClusterStatus>> {
+        let polled = Arc::new(cluster_status::collect(self)?);
+        let mut cached = lock(&self.cluster);
+        cached.take_if(|cached| cached.began <= polled.began);
+        Ok(Arc::clone(cached.get_or_insert(polled)))
     }
 
     /// The background thread's loop: samples metrics, expires caches and idle sessions, and polls the members while a
     /// page is open.
-    fn run_background(&self) {
+    fn run_background(self: &Arc<Self>) {
+        let mut polls: Vec<JoinHandle<()>> = Vec::new();
         while !self.is_stopping() {
             if self.metrics().is_due()
                 && let Ok(sample) = self.query(Sample::of)
@@ -185,9 +199,12 @@ impl Shared {
             self.child_lists().evict_idle();
             let idle = self.sessions().take_idle();
             idle.iter().for_each(|client| client.close());
-            let is_watched = self.viewers.load(Ordering::SeqCst) > 0;
-            if is_watched && let Ok(cluster) = cluster_status::collect(self) {
-                *lock(&self.cluster) = Some(Arc::new(cluster));
+            let is_watched = self.is_watched();
+            polls.retain(|poll| !poll.is_finished());
+            if is_watched && polls.len() < POLLS_MAX {
+                let shared = Arc::clone(self);
+                polls
+                    .extend(thread::Builder::new().name("console".to_owned()).spawn(move || _ = shared.poll_members()));
             }
             thread::park_timeout(if is_watched { POLL_INTERVAL } else { metrics_window::SAMPLE_INTERVAL });
         }

@@ -12,6 +12,7 @@ use quorate_core::ids::Sid;
 use serde::de::DeserializeOwned;
 
 use crate::Shared;
+use crate::caller::Caller;
 use crate::response::ApiResult;
 
 /// How long a server may take to accept a connection before it counts as unreachable.
@@ -31,7 +32,7 @@ impl Shared {
     /// which ZooKeeper supports too.
     pub(super) fn query_member(&self, member: &Member, members: &[Member]) -> Result<ServerStatus, NoStatus> {
         let host = host_of(&member.quorum);
-        let shares_host = match self.command_of::<ServerStatus>(member, "condition", RESPONSE_MAX) {
+        let shares_host = match self.command_of::<ServerStatus>(member, "condition", None, RESPONSE_MAX) {
             Some(condition) if condition.role.is_empty() => false,
             Some(condition) if condition.sid == member.sid.0 => return Ok(condition),
             // Another member answered at that host.
@@ -67,12 +68,18 @@ impl Shared {
         AdminClient { probe: probe(client.probe.transport, RESPONSE_MAX), ..client }
     }
 
-    fn command_of<T: DeserializeOwned>(&self, member: &Member, command: &str, response_max: u64) -> Option<T> {
-        let mut client = self.admin_client(self.admin(member)?);
+    fn command_of<T: DeserializeOwned>(
+        &self,
+        member: &Member,
+        command: &str,
+        login: Option<&str>,
+        response_max: u64,
+    ) -> Option<T> {
+        let mut client = self.admin_client(self.admin(member)?).with_login(login);
         client.probe.response_max = response_max;
         let mut response = client.send(Method::GET, command);
-        // During a migration to TLS, other members may not support it yet.
-        if response.is_err() && self.config.tls.admin.as_ref().is_some_and(|tls| !tls.only) {
+        // During a migration to TLS, other members may not support it yet. A password must not fall back to plaintext.
+        if response.is_err() && login.is_none() && self.config.tls.admin.as_ref().is_some_and(|tls| !tls.only) {
             client.probe.transport = Transport::Plain;
             response = client.send(Method::GET, command);
         }
@@ -91,6 +98,19 @@ impl Shared {
         Ok(self.others()?.iter().find(|member| member.sid == sid).and_then(|member| self.admin(member)))
     }
 
+    /// Runs a command on all other members in parallel, with the caller's password. Returns `None` for a member that
+    /// refuses or does not respond.
+    pub(super) fn forward_to_others<T: DeserializeOwned + Send>(
+        &self,
+        caller: &Caller,
+        command: &str,
+        response_max: u64,
+    ) -> ApiResult<Vec<(Sid, Option<T>)>> {
+        let login = caller.login.as_ref().map(|login| &*login.auth);
+        let ask = |member: &Member| (member.sid, self.command_of(member, command, login, response_max));
+        Ok(in_parallel(&self.others()?, ask))
+    }
+
     /// Runs a command on all other members in parallel. Each member is sent the `commands` in order, until one
     /// succeeds.
     pub(super) fn command_of_others<T: DeserializeOwned + Send>(
@@ -99,7 +119,7 @@ impl Shared {
         response_max: u64,
     ) -> ApiResult<Vec<(Sid, T)>> {
         let ask = |member: &Member| {
-            commands.iter().find_map(|name| Some((member.sid, self.command_of(member, name, response_max)?)))
+            commands.iter().find_map(|name| Some((member.sid, self.command_of(member, name, None, response_max)?)))
         };
         Ok(in_parallel(&self.others()?, ask).into_iter().flatten().collect())
     }

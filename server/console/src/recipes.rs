@@ -103,6 +103,8 @@ struct Scan {
     /// The roots of the subtrees that remain to be scanned.
     pending: VecDeque<String>,
     found: Vec<String>,
+    /// Whether a znode had too many children to scan them all.
+    is_cut: bool,
 }
 
 impl Scan {
@@ -129,6 +131,7 @@ impl Scan {
                 }
                 next = child.younger();
             }
+            self.is_cut |= next.is_some();
         }
     }
 }
@@ -153,7 +156,7 @@ fn find(shared: &Shared, caller: &Caller) -> ApiResult<(Vec<String>, bool)> {
         return Ok((found.paths.clone(), found.done));
     }
     let began = Instant::now();
-    let mut scan = Scan { pending: VecDeque::from(["/".to_owned()]), found: Vec::new() };
+    let mut scan = Scan { pending: VecDeque::from(["/".to_owned()]), ..Scan::default() };
     let done = loop {
         scan = shared.view(caller, move |view| {
             scan.run_batch(view);
@@ -161,7 +164,7 @@ fn find(shared: &Shared, caller: &Caller) -> ApiResult<(Vec<String>, bool)> {
         })?;
         let done = scan.pending.is_empty();
         if done || scan.found.len() >= RECIPES_MAX || began.elapsed() > SCAN_TIMEOUT || shared.is_stopping() {
-            break done;
+            break done && !scan.is_cut;
         }
     };
     let (ids, paths) = (Arc::clone(&caller.ids), scan.found);
@@ -197,10 +200,11 @@ pub(super) fn recipes(shared: &Shared, caller: &Caller, _: &Request) -> ApiResul
             members.for_each(|member| owners.annotate(&mut member["owner"]));
             description
         }));
-        if all.len() >= RECIPES_MAX {
+        if all.len() > RECIPES_MAX {
             break;
         }
     }
+    let done = done && all.len() <= RECIPES_MAX;
     all.truncate(RECIPES_MAX);
     Ok(ApiResponse::json(&json!({ "recipes": all, "done": done, "at": at, "zxid": applied.0 })))
 }

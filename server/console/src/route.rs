@@ -10,7 +10,7 @@ use crate::permit::Permit;
 use crate::request::{Request, RequestBody};
 use crate::response::{ApiError, ApiResponse, ApiResult};
 use crate::{Shared, admin, assets, children, deleted, diagram, find, live, login, metrics_window, status};
-use crate::{cluster_status, recipes, restore, sessions, top, versions, write, znode};
+use crate::{cluster_status, recipes, restore, sessions, top, transfer, versions, watches, write, znode};
 
 /// How a route of the API is handled.
 enum Handler {
@@ -34,8 +34,10 @@ static API: &[(&str, &str, Handler)] = &[
         "GET",
         Plain(|shared, _, _| Ok(ApiResponse::json(&shared.current_status()?.json(shared.config.peer.sid)))),
     ),
+    ("export", "GET", Plain(transfer::export)),
     ("find", "GET", Plain(find::find)),
     ("hour", "GET", Plain(|shared, _, request| metrics_window::hour(shared, request))),
+    ("import", "POST", Plain(transfer::import)),
     ("lead", "POST", Plain(admin::lead)),
     ("live", "GET", Handler::Live),
     ("login", "POST", Handler::LogIn),
@@ -54,6 +56,7 @@ static API: &[(&str, &str, Handler)] = &[
     ("value", "GET", Plain(znode::value)),
     ("value", "PUT", Plain(write::set)),
     ("versions", "GET", Plain(versions::versions)),
+    ("watches", "GET", Plain(watches::of_ensemble)),
 ];
 
 pub(super) struct Routes(pub(super) Arc<Shared>);
@@ -71,6 +74,7 @@ impl ConsoleHandler for Routes {
             "last_hour" => metrics_window::last_hour(shared, &request),
             "may_stop" => cluster_status::may_stop(shared, &request),
             "top" => top::top(shared, &caller, &request),
+            "watch_list" => watches::of_server(shared, &caller, &request),
             "restore" if request.has_parameters() => {
                 let why = "restore takes no parameters: it replaces the whole tree; nothing was changed. `quorate cli \
                     restore --dry-run FILE` lists what would change";

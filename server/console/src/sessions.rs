@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use crate::caller::Caller;
 use crate::request::{Request, RequestExt as _};
 use crate::response::{ApiError, ApiResponse, ApiResult, JSON};
-use crate::tree::{PAGE_MAX, TreeView, is_listed, session_id};
+use crate::tree::{PAGE_MAX, TreeView, is_listed, session_id, session_of};
 use crate::{Shared, lock};
 
 /// The maximum number of ephemeral paths that are listed for one session.
@@ -185,11 +185,6 @@ fn remote_activity(shared: &Shared) -> ApiResult<Arc<SessionActivity>> {
 fn local_activity(source: &PeerStatusProvider<'_>) -> SessionActivity {
     let (peer, now) = (source.peer, source.now);
     let few = peer.watches().count() <= WATCHES_MAX;
-    let mut watches = BTreeMap::new();
-    if few {
-        let links = peer.watches().data_watches().flat_map(|(_, links)| links);
-        links.for_each(|link| *watches.entry(link).or_insert(0) += 1);
-    }
     let activity = peer.front().activity(now.mono_ms);
     let recent: BTreeMap<_, _> = activity.clients.iter().map(|client| (client.link, client.recent.requests)).collect();
     let mut known = SessionActivity::default();
@@ -201,7 +196,7 @@ fn local_activity(source: &PeerStatusProvider<'_>) -> SessionActivity {
             remote: c.remote.to_string(),
             user: Some(user(peer.front().identities(c.link))),
             silent: Some(silent.max(0)),
-            watches: few.then(|| watches.get(&c.link).copied().unwrap_or(0)),
+            watches: few.then(|| peer.watches().watches_of(c.link).count()),
             began: now.wall_ms - (now.mono_ms - c.established_mono_ms),
             requests: c.received,
             rate: Some(per_second(recent.get(&c.link).copied().unwrap_or(0), activity.window_ms)),
@@ -254,8 +249,9 @@ pub(super) fn clients(shared: &Shared) -> ApiResult {
     Ok(ApiResponse::new(JSON, format_response("clients", &body, None).into_bytes()))
 }
 
-/// Lists all sessions, or only one with more of its paths.
-fn list(view: &TreeView<'_>, only: Option<SessionId>, elsewhere: &SessionActivity) -> Vec<Session> {
+/// Lists all sessions, or only one with more of its paths. Each session's paths begin with one for each of the `words`
+/// that any of them contains.
+fn list(view: &TreeView<'_>, only: Option<SessionId>, words: &[String], elsewhere: &SessionActivity) -> Vec<Session> {
     let mut here = local_activity(view.source);
     let known = view.tree.sessions().iter().map(|(id, timeout)| (*id, Millis::from(*timeout)));
     let mut all: BTreeMap<SessionId, Millis> = known.collect();
@@ -267,11 +263,13 @@ fn list(view: &TreeView<'_>, only: Option<SessionId>, elsewhere: &SessionActivit
     let paths_max = if only.is_some() { PATHS_MAX } else { 2 };
     let session = |(id, timeout): (SessionId, Millis)| {
         let mut owned = 0;
-        let mut paths = Vec::new();
+        let mut paths: Vec<String> = Vec::new();
         for path in view.tree.ephemerals_of(id) {
             owned += 1;
-            if paths.len() < paths_max && is_listed(view, "/", &path) {
-                paths.push(path);
+            let is_sought = |word: &String| contains(&path, word) && !paths.iter().any(|other| contains(other, word));
+            let is_sought = words.iter().any(is_sought);
+            if (is_sought || paths.len() < paths_max) && is_listed(view, "/", &path) {
+                paths.insert(if is_sought { 0 } else { paths.len() }, path);
             }
         }
         let connection = here.connections.remove(&id).or_else(|| elsewhere.connections.get(&id).cloned());
@@ -309,32 +307,38 @@ fn row(s: &Session) -> Value {
     })
 }
 
+fn contains(text: &str, lower_case: &str) -> bool {
+    text.to_lowercase().contains(lower_case)
+}
+
 fn matches_filter(s: &Session, word: &str) -> bool {
-    let user = |c: &Connection| c.user.as_ref().is_some_and(|user| user.to_lowercase().contains(word));
+    let user = |c: &Connection| c.user.as_ref().is_some_and(|user| contains(user, word));
     let server = |c: &Connection| word.strip_prefix('s').is_some_and(|sid| sid == c.server.to_string());
     s.id.to_string().contains(word)
         || s.connection.as_ref().is_some_and(|c| c.remote.contains(word) || user(c) || server(c))
-        || s.paths.iter().any(|path| path.to_lowercase().contains(word))
+        || s.paths.iter().any(|path| contains(path, word))
 }
 
 /// Handles `GET sessions`: returns one page of sessions or, with `id=`, one session with its ephemeral paths.
 pub(super) fn sessions(shared: &Shared, caller: &Caller, request: &Request) -> ApiResult {
     let elsewhere = remote_activity(shared)?;
+    let others_age_ms = shared.remote_sessions().0.as_ref().map(|(at, ..)| at.elapsed().as_millis() as u64);
     // Taken only now, because the other members need their own locks to answer.
     let _collecting = lock(&shared.collecting_sessions);
-    if let Some(id) = request.parameter("id") {
-        let id = session_id(id).ok_or_else(|| {
-            ApiError::new(400, format!("invalid session id {id:?}: expected a hexadecimal number such as 0x1000…"))
-        })?;
-        let find = move |view: &TreeView<'_>| Ok(list(view, Some(id), &elsewhere).pop());
+    if let Some(id) = session_of(request)? {
+        let find = move |view: &TreeView<'_>| Ok(list(view, Some(id), &[], &elsewhere).pop());
         let found = shared.view(caller, find)?;
         let found = found.ok_or_else(|| ApiError::new(404, format!("session {id} does not exist or has ended")))?;
-        return Ok(ApiResponse::json(&row(&found)));
+        let mut body = row(&found);
+        body["others_age_ms"] = others_age_ms.into();
+        return Ok(ApiResponse::json(&body));
     }
-    let read = move |view: &TreeView<'_>| Ok((view.zxid(), view.source.now.wall_ms, list(view, None, &elsewhere)));
+    let filter = request.parameter("filter").unwrap_or_default().to_lowercase();
+    let words: Vec<String> = filter.split_whitespace().map(str::to_owned).collect();
+    let read =
+        move |view: &TreeView<'_>| Ok((view.zxid(), view.source.now.wall_ms, list(view, None, &words, &elsewhere)));
     let (zxid, at, mut all) = shared.view(caller, read)?;
     let total = all.len();
-    let filter = request.parameter("filter").unwrap_or_default().to_lowercase();
     all.retain(|s| filter.split_whitespace().all(|word| matches_filter(s, word)));
     let silent = |s: &Session| s.silent.map(|ms| ms * 1000 / s.timeout.max(1));
     let descending = |all: &mut [Session], of: fn(&Connection) -> Option<f64>| {
@@ -359,6 +363,9 @@ pub(super) fn sessions(shared: &Shared, caller: &Caller, request: &Request) -> A
     let (from, limit) = (request.number("from")?.unwrap_or(0), request.number("limit")?.unwrap_or(100).min(PAGE_MAX));
     let rows: Vec<Value> = all.iter().skip(from).take(limit).map(row).collect();
     let count = all.len();
-    let body = json!({ "total": total, "count": count, "from": from, "sessions": rows, "zxid": zxid.0, "at": at });
+    let body = json!({
+        "total": total, "count": count, "from": from, "sessions": rows, "zxid": zxid.0, "at": at,
+        "others_age_ms": others_age_ms,
+    });
     Ok(ApiResponse::json(&body))
 }

@@ -45,7 +45,39 @@ impl<'a> TreeView<'a> {
     /// Returns a znode if the caller may read it.
     pub(super) fn readable(&self, path: &str) -> ApiResult<NodeRef<'a>> {
         let node = self.node(path)?;
-        if self.permits(&node, perm::READ) { Ok(node) } else { Err(ApiError::from_code(ErrorCode::NoAuth, path)) }
+        self.require(&node, perm::READ, path).map(|()| node)
+    }
+    /// Fails unless the caller has one of the `wanted` permissions on the znode at `path`.
+    pub(super) fn require(&self, node: &NodeRef<'_>, wanted: i32, path: &str) -> ApiResult<()> {
+        if self.permits(node, wanted) { Ok(()) } else { Err(ApiError::from_code(ErrorCode::NoAuth, path)) }
+    }
+    /// Lists a subtree level by level, with siblings sorted by name. Returns `None` if it has more than `znodes_max`
+    /// znodes, or `bytes_max` bytes of paths. As for a client, listing children requires the READ permission.
+    pub(super) fn subtree(
+        &self,
+        path: &str,
+        znodes_max: usize,
+        bytes_max: usize,
+    ) -> ApiResult<Option<Vec<(String, NodeRef<'a>)>>> {
+        let root = self.node(path)?;
+        let (mut found, mut listed, mut bytes) = (vec![(path.to_owned(), root)], 0, path.len());
+        while let Some((parent, node)) = found.get(listed).cloned() {
+            listed += 1;
+            if node.num_children() > 0 {
+                self.require(&node, perm::READ, &parent)?;
+            }
+            if node.below() as usize >= znodes_max {
+                return Ok(None);
+            }
+            let mut children: Vec<_> = std::iter::successors(node.first_child(), NodeRef::younger).collect();
+            children.sort_unstable_by(|a, b| a.name().cmp(b.name()));
+            bytes += children.iter().map(|child| parent.len() + 1 + child.name().len()).sum::<usize>();
+            if bytes > bytes_max {
+                return Ok(None);
+            }
+            found.extend(children.into_iter().map(|child| (paths::child(&parent, child.name()), child)));
+        }
+        Ok(Some(found))
     }
 }
 
@@ -121,6 +153,12 @@ pub(super) fn summary(view: &TreeView<'_>, node: &NodeRef<'_>) -> Value {
 /// Whether a client that starts at `from` finds this path by listing children. The console reveals only such paths.
 pub(super) fn is_listed(view: &TreeView<'_>, from: &str, path: &str) -> bool {
     Viewer::new(view.source.peer, view.ids).is_listed(from, path)
+}
+
+/// Returns the session that the parameter `id` names, if there is that parameter.
+pub(super) fn session_of(request: &Request) -> ApiResult<Option<SessionId>> {
+    let invalid = |text| format!("invalid session id {text:?}: expected a hexadecimal number such as 0x1000…");
+    request.parameter("id").map(|text| session_id(text).ok_or_else(|| ApiError::new(400, invalid(text)))).transpose()
 }
 
 /// Parses a hexadecimal session id, with or without the prefix `0x`.

@@ -8,12 +8,14 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use quorate_client::frame_limit::MULTI_OVERHEAD;
 use quorate_client::paths;
 use quorate_client::{Address, Client, CreateMode, Error, Settings, WatchedEvent};
 use quorate_config::console::Writes;
 use quorate_core::config::{Auth, DigestAlgorithm};
-use quorate_core::error::ErrorCode;
+use quorate_core::ids::Zxid;
 use quorate_core::tree::{NodeRef, acl};
+use quorate_core::wire::client::Request as Operation;
 use quorate_core::wire::records::{Acl, Id, perm};
 use quorate_daemon::audit;
 use serde::Deserialize;
@@ -23,6 +25,7 @@ use crate::Shared;
 use crate::caller::Caller;
 use crate::request::{Request, RequestExt as _};
 use crate::response::{ApiError, ApiResponse, ApiResult};
+use crate::seen::{Part, Seen};
 use crate::tree::{TreeView, path_of};
 
 /// How long an unused write session stays open.
@@ -96,7 +99,12 @@ fn api_error(error: Error, path: &str) -> ApiError {
 
 impl Shared {
     /// Runs `act` with the caller's session, opening one if necessary.
-    fn with_session<T>(&self, caller: &Caller, path: &str, act: impl Fn(&Client) -> Result<T, Error>) -> ApiResult<T> {
+    pub(super) fn with_session<T>(
+        &self,
+        caller: &Caller,
+        path: &str,
+        act: impl Fn(&Client) -> Result<T, Error>,
+    ) -> ApiResult<T> {
         let key = (caller.remote, caller.certificate.clone(), caller.login.as_ref().map(|login| login.auth.clone()));
         let known = self.sessions().0.get_mut(&key).map(|(client, used)| {
             *used = Instant::now();
@@ -162,10 +170,6 @@ impl Shared {
     }
 }
 
-fn require_permission(view: &TreeView<'_>, node: &NodeRef<'_>, wanted: i32, path: &str) -> ApiResult<()> {
-    if view.permits(node, wanted) { Ok(()) } else { Err(ApiError::from_code(ErrorCode::NoAuth, path)) }
-}
-
 fn parent_of(path: &str) -> ApiResult<String> {
     paths::parent(path)
         .map(str::to_owned)
@@ -178,13 +182,20 @@ pub(super) fn set(shared: &Shared, caller: &Caller, request: &Request) -> ApiRes
     let version: i32 = request
         .number("version")?
         .ok_or_else(|| ApiError::new(400, "the parameter version is missing: pass the version to replace"))?;
-    let set = |()| shared.with_session(caller, &path, |client| client.set(&path, Some(&request.body), version));
+    let (seen, data) = (Seen::of(request, &path)?, Some(&request.body[..]));
+    let set = |()| {
+        let part = Operation::SetData { path: Some(path.as_str().into()), data, version };
+        match seen.write_if_unchanged(shared, caller, &[(&path, part)])? {
+            Some(Some(stat)) => Ok(stat),
+            _ => shared.with_session(caller, &path, |client| client.set(&path, data, version)),
+        }
+    };
     let done = shared.authorize_write(caller, |_| Ok(())).and_then(set);
     let stat = shared.audit_znode(caller, "setData", &path, done)?;
     Ok(ApiResponse::json(&json!({ "path": path, "version": stat.version, "mzxid": stat.mzxid.0, "mtime": stat.mtime })))
 }
 
-/// Handles `POST node`: creates a znode with the ACL of its parent.
+/// Handles `POST node`: creates a znode with the ACL of its parent, to which `czxid` and `aversion` refer.
 pub(super) fn create(shared: &Shared, caller: &Caller, request: &Request) -> ApiResult {
     let path = path_of(request)?;
     let mode = match request.parameter("mode").unwrap_or("persistent") {
@@ -199,8 +210,8 @@ pub(super) fn create(shared: &Shared, caller: &Caller, request: &Request) -> Api
             return Err(ApiError::new(400, what));
         }
     };
-    let parent = parent_of(&path)?;
-    let list = shared.authorize_write(caller, move |view| Ok(Arc::clone(view.node(&parent)?.shared_acl())));
+    let parent = Seen::of(request, &parent_of(&path)?)?;
+    let list = shared.authorize_write(caller, move |view| Ok(Arc::clone(parent.node(view)?.shared_acl())));
     let data = Some(&request.body[..]);
     let done = list
         .and_then(|list| shared.with_session(caller, &path, |client| client.create(&path, data, list.to_vec(), mode)));
@@ -233,6 +244,15 @@ fn parse_acl_entry(entry: &AclEntry, algorithm: DigestAlgorithm) -> ApiResult<Ac
     Ok(Acl { perms, id: Id { scheme: Some(entry.scheme.clone().into()), id: Some(id.into()) } })
 }
 
+/// Returns whether an ACL would take READ or ADMIN from the caller. The super user's exemption does not count, because
+/// a mistake of that user locks out all others.
+fn locks_out(list: &[Acl<'_>], caller: &Caller, auth: &Auth) -> bool {
+    let ids: Vec<_> = caller.ids.iter().filter(|id| id.scheme() != "super").cloned().collect();
+    // The scheme `auth` stands for the caller's identities.
+    let is_own = |wanted| list.iter().any(|entry| entry.id.scheme() == "auth" && entry.perms & wanted != 0);
+    ![perm::READ, perm::ADMIN].into_iter().all(|wanted| is_own(wanted) || acl::check(list, wanted, &ids, auth))
+}
+
 /// Handles `PUT acl`: sets a znode's ACL if its ACL version still matches.
 pub(super) fn set_acl(shared: &Shared, caller: &Caller, request: &Request) -> ApiResult {
     let path = path_of(request)?;
@@ -242,33 +262,41 @@ pub(super) fn set_acl(shared: &Shared, caller: &Caller, request: &Request) -> Ap
     let auth: &Auth = &shared.config.peer.features.auth;
     let list: Vec<Acl<'static>> =
         entries.iter().map(|e| parse_acl_entry(e, auth.digest_algorithm)).collect::<ApiResult<_>>()?;
-    let set = |()| shared.with_session(caller, &path, |client| client.set_acl(&path, list.clone(), version));
+    let seen = Seen::of(request, &path)?;
+    let set = |()| {
+        if request.parameter("lockout") == Some("refuse") && locks_out(&list, caller, auth) {
+            let what = format!("with this ACL you could no longer read {path}, or no longer change its ACL");
+            return Err(ApiError::new(409, what).with_details(json!({ "lockout": true })));
+        }
+        // A multi cannot set an ACL.
+        seen.confirm(shared, caller)?;
+        shared.with_session(caller, &path, |client| client.set_acl(&path, list.clone(), version))
+    };
     let done = shared.authorize_write(caller, |_| Ok(())).and_then(set);
     let stat = shared.audit_znode(caller, "setAcl", &path, done)?;
     Ok(ApiResponse::json(&json!({ "path": path, "aversion": stat.aversion })))
 }
 
-/// Lists the path and version of every znode in a subtree, children before their parents. As for a client, listing
-/// children requires the READ permission.
-fn collect_subtree(view: &TreeView<'_>, path: String, node: NodeRef<'_>) -> ApiResult<Vec<(String, i32)>> {
-    let (mut found, mut open) = (Vec::new(), vec![(path, node)]);
-    while let Some((path, node)) = open.pop() {
-        let mut next = node.first_child();
-        if next.is_some() {
-            require_permission(view, &node, perm::READ, &path)?;
-        }
-        while let Some(child) = next {
-            open.push((paths::child(&path, child.name()), child));
-            next = child.younger();
-        }
-        found.push((path, node.stat().version));
-    }
-    found.reverse();
-    Ok(found)
+/// Lists a subtree, children before their parents, if the caller can delete it in one transaction.
+pub(super) fn deletable<'a>(view: &TreeView<'a>, path: &str) -> ApiResult<Vec<(String, NodeRef<'a>)>> {
+    let frame_max = view.source.peer.config().limits.frame_max;
+    let bytes = |all: &Vec<(String, _)>| all.iter().map(|(path, _)| path.len() + DELETE_LEN).sum::<usize>();
+    let all = view.subtree(path, DELETE_MAX, frame_max)?.filter(|all| MULTI_OVERHEAD + bytes(all) <= frame_max);
+    let mut all = all.ok_or_else(|| {
+        let what = format!(
+            "{path} is too large for one transaction, which holds {DELETE_MAX} znodes and {frame_max} bytes: delete \
+             smaller subtrees first, or use `quorate cli deleteall {path}`"
+        );
+        ApiError::new(413, what)
+    })?;
+    let mut parents = all.iter().filter(|(_, node)| node.num_children() > 0);
+    parents.try_for_each(|(path, node)| view.require(node, perm::DELETE, path))?;
+    all.reverse();
+    Ok(all)
 }
 
 /// Handles `DELETE node`: deletes a subtree, but only if it still has the number of descendants that the user
-/// confirmed.
+/// confirmed, and none was created after `zxid`.
 pub(super) fn delete(shared: &Shared, caller: &Caller, request: &Request) -> ApiResult {
     let path = path_of(request)?;
     parent_of(&path)?;
@@ -276,43 +304,37 @@ pub(super) fn delete(shared: &Shared, caller: &Caller, request: &Request) -> Api
         .number("version")?
         .ok_or_else(|| ApiError::new(400, "the parameter version is missing: pass the version to delete"))?;
     let below: usize = request.number("below")?.unwrap_or(0);
-    let (wanted, frame_max) = (path.clone(), shared.config.peer.limits.frame_max);
+    let (seen, counted_at) = (Seen::of(request, &path)?, request.number("zxid")?.map(Zxid));
+    let (root, wanted) = (seen.clone(), path.clone());
     let all = shared.authorize_write(caller, move |view| {
-        let node = view.node(&wanted)?;
+        let node = root.node(view)?;
         let now = node.below() as usize;
         if now > 0 {
-            require_permission(view, &node, perm::READ, &wanted)?;
+            view.require(&node, perm::READ, &wanted)?;
         }
         if now != below {
             let what = format!("there are now {now} znodes below {wanted}, not {below}: nothing was deleted");
             return Err(ApiError::new(409, what).with_details(json!({ "below": now })));
         }
-        if below >= DELETE_MAX {
-            let what = format!(
-                "cannot delete {below} znodes in one transaction (the limit is {DELETE_MAX}): delete smaller \
-                 subtrees first, or use `quorate cli deleteall {wanted}`"
-            );
-            return Err(ApiError::new(413, what));
-        }
-        let mut all = collect_subtree(view, wanted.clone(), node)?;
-        // The subtree's root must still have the version that the user saw.
-        all.last_mut().into_iter().for_each(|(_, own)| *own = version);
-        let bytes: usize = all.iter().map(|(path, _)| path.len() + DELETE_LEN).sum();
-        if bytes > frame_max {
-            return Err(ApiError::new(
-                413,
-                format!("the paths of {below} znodes are too long for one transaction: delete smaller subtrees first"),
-            ));
-        }
-        Ok(all)
+        let checked = |(path, node): (String, NodeRef<'_>)| {
+            if counted_at.is_some_and(|zxid| node.stat().czxid > zxid) {
+                return Err(ApiError::new(409, format!("another client has just created {path}: nothing was deleted")));
+            }
+            // The subtree's root must still have the version that the user saw.
+            let version = if path == wanted { version } else { node.stat().version };
+            Ok((path, version))
+        };
+        deletable(view, &wanted)?.into_iter().map(checked).collect::<ApiResult<Vec<_>>>()
     });
     let done = all.and_then(|all| {
-        let deleted = shared.with_session(caller, &path, |client| client.delete_exactly(&all))?;
-        deleted.map(|_| all.len()).map_err(|(at, code)| {
-            let mut why = ApiError::from_code(code, &at);
-            why.error.push_str(": nothing was deleted");
-            why
-        })
+        let parts: Vec<Part<'_>> = all
+            .iter()
+            .map(|(path, version)| (&**path, Operation::Delete { path: Some(path.as_str().into()), version: *version }))
+            .collect();
+        if seen.write_if_unchanged(shared, caller, &parts)?.is_none() {
+            shared.write_together(caller, &parts)?;
+        }
+        Ok(all.len())
     });
     let deleted = shared.audit_znode(caller, "delete", &path, done)?;
     Ok(ApiResponse::json(&json!({ "path": path, "deleted": deleted })))

@@ -2,7 +2,7 @@
 
 use quorate_client::paths;
 use quorate_core::tree::{NodeRef, acl};
-use quorate_core::wire::records::{Acl, Owner, perm};
+use quorate_core::wire::records::{Acl, Owner, Stat, perm};
 use quorate_support::text;
 use serde_json::{Value, json};
 
@@ -11,10 +11,7 @@ use crate::download::bytes;
 use crate::request::{Request, RequestExt as _};
 use crate::response::{ApiResponse, ApiResult};
 use crate::tree::{owner, path_of};
-use crate::{Shared, recipes, versions};
-
-/// The maximum number of ephemeral znodes that are examined when counting those in a subtree.
-const EPHEMERALS_MAX: usize = 20_000;
+use crate::{Shared, recipes, versions, write};
 
 /// Handles `GET node`: returns everything about a znode except its value.
 pub(super) fn node(shared: &Shared, caller: &Caller, request: &Request) -> ApiResult {
@@ -35,11 +32,13 @@ pub(super) fn node(shared: &Shared, caller: &Caller, request: &Request) -> ApiRe
             return Ok(json!({ "path": path, "zxid": view.zxid().0, "closed": true, "may": permissions }));
         }
         let list = if admin { entries(node.acl()) } else { entries(&acl::masked(node.acl())) };
-        let mut body = json!({ "path": path, "zxid": view.zxid().0, "may": permissions, "acl": list, "aversion": node.stat().aversion });
+        let stat = node.stat();
+        let mut body = json!({
+            "path": path, "zxid": view.zxid().0, "may": permissions, "acl": list, "aversion": stat.aversion,
+            "czxid": stat.czxid.0,
+        });
         if let (true, Value::Object(body)) = (read, &mut body) {
-            let stat = node.stat();
             let rest = json!({
-                "czxid": stat.czxid.0,
                 "mzxid": stat.mzxid.0,
                 "pzxid": stat.pzxid.0,
                 "ctime": stat.ctime,
@@ -62,19 +61,20 @@ pub(super) fn node(shared: &Shared, caller: &Caller, request: &Request) -> ApiRe
     Ok(ApiResponse::json(&found))
 }
 
-/// Handles `GET below`: summarises what a recursive deletion of the znode would remove.
+/// Handles `GET below`: summarises what a recursive deletion of the znode would remove, or why it would be refused.
 pub(super) fn below(shared: &Shared, caller: &Caller, request: &Request) -> ApiResult {
     let path = path_of(request)?;
     let found = shared.view(caller, move |view| {
         let node = view.readable(&path)?;
-        let inside = if path == "/" { path.clone() } else { format!("{path}/") };
-        let sessions = view.tree.ephemeral_sessions().flat_map(|session| view.tree.ephemerals_of(session));
-        let ephemerals = sessions.take(EPHEMERALS_MAX).filter(|p| *p == path || p.starts_with(&inside)).count();
+        let all = write::deletable(view, &path);
+        let is_ephemeral = |(_, node): &&(String, NodeRef<'_>)| matches!(node.owner(), Owner::Session(_));
         Ok(json!({
             "path": path,
+            "zxid": view.zxid().0,
+            "refusal": all.as_ref().err().map(|why| &why.error),
             "version": node.stat().version,
             "below": node.below(),
-            "ephemerals": ephemerals,
+            "ephemerals": all.as_ref().ok().map(|all| all.iter().filter(is_ephemeral).count()),
             "watchers": view.source.peer.watches().watchers_of(&path),
         }))
     })?;
@@ -91,7 +91,12 @@ pub(super) fn value(shared: &Shared, caller: &Caller, request: &Request) -> ApiR
         let node = view.readable(&path)?;
         Ok((node.data().unwrap_or_default().to_vec(), node.stat()))
     })?;
-    bytes(request, data, format!("Version: {}\r\nMzxid: {}\r\nMtime: {}\r\n", stat.version, stat.mzxid.0, stat.mtime))
+    let Stat { version, czxid, mzxid, mtime, .. } = stat;
+    bytes(
+        request,
+        data,
+        format!("Version: {version}\r\nCzxid: {}\r\nMzxid: {}\r\nMtime: {mtime}\r\n", czxid.0, mzxid.0),
+    )
 }
 
 fn entries(list: &[Acl<'_>]) -> Value {

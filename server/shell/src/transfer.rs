@@ -5,22 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IsTerminal as _};
 use std::path::Path;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use quorate_client::counters::{self, Lag};
-use quorate_client::export::{Export, FORMAT};
+use quorate_client::counters;
+use quorate_client::export::Export;
 use quorate_client::failure::{At as _, Failure, Outcome};
+use quorate_client::import::{Document, PlannedZnode};
 use quorate_client::subtree::{Progress, Subtree};
-use quorate_client::{Client, CreateMode, Error, Write};
+use quorate_client::{Client, Error};
 use quorate_client::{frame_limit, paths};
 use quorate_core::error::ErrorCode;
-use quorate_core::wire::records::{Acl, Id, perm};
-use quorate_support::encoding;
+use quorate_core::wire::records::{Acl, perm};
 use quorate_support::input::{self, Limit};
 use quorate_support::logging::print_error;
 use quorate_support::text::{self, name};
-use serde::de::IgnoredAny;
-use serde::{Deserialize, Deserializer};
 
 use crate::Shell;
 use crate::screen::print_step;
@@ -111,68 +107,6 @@ fn is_hidden(acl: &Acl<'_>) -> bool {
     acl.id.scheme() == "digest" && acl.id.id().ends_with(":x")
 }
 
-/// The format version of an export, which is read before the rest of the document.
-#[derive(Deserialize)]
-struct Header {
-    quorate_export: u32,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Document {
-    #[serde(rename = "quorate_export")]
-    _format: IgnoredAny,
-    /// Where the subtree was exported from.
-    #[serde(rename = "path")]
-    _origin: Option<IgnoredAny>,
-    znodes: Vec<Znode>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Znode {
-    path: String,
-    /// `None` if the field is absent, `Some(None)` if it is null.
-    #[serde(default, deserialize_with = "present")]
-    data: Option<Option<String>>,
-    data_base64: Option<String>,
-    acl: Option<Vec<Entry>>,
-}
-
-fn present<'de, D: Deserializer<'de>>(field: D) -> Result<Option<Option<String>>, D::Error> {
-    Option::deserialize(field).map(Some)
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Entry {
-    scheme: String,
-    id: String,
-    perms: i32,
-}
-
-/// A znode to create or overwrite. A field that the document omits is `None`, and is not overwritten.
-struct PlannedZnode {
-    path: String,
-    data: Option<Option<Vec<u8>>>,
-    acl: Option<Vec<Acl<'static>>>,
-    /// A temporary ACL to create the znode with, if its final ACL would prevent creating its children.
-    temporary_acl: Option<Vec<Acl<'static>>>,
-}
-
-impl PlannedZnode {
-    fn creation(&self) -> (&str, Write<'_>) {
-        let acl = self.temporary_acl.as_deref().or(self.acl.as_deref()).unwrap_or_default();
-        let data = self.data.as_ref().and_then(Option::as_deref);
-        (&self.path, Write::Create { data, acl, mode: CreateMode::default() })
-    }
-
-    fn overwrites(&self) -> impl Iterator<Item = (&str, Write<'_>)> {
-        let data = self.data.as_ref().map(|data| Write::Set(data.as_deref()));
-        data.into_iter().chain(self.acl.as_deref().map(Write::SetAcl)).map(|write| (self.path.as_str(), write))
-    }
-}
-
 /// Reads an export from `file` or from standard input. `stdin_is_free` is true if the shell is not reading its commands
 /// from standard input.
 fn read_document(file: Option<&str>, stdin_is_free: bool) -> Result<Document, String> {
@@ -184,42 +118,7 @@ fn read_document(file: Option<&str>, stdin_is_free: bool) -> Result<Document, St
         }
         None => input::read_stdin(Limit::EXPORT),
     };
-    let bytes = encoding::as_utf8(read.map_err(|e| format!("{shown}: {e}"))?);
-    let invalid = |e: serde_json::Error| format!("{shown}: not a valid export: {e}; nothing was written");
-    let Header { quorate_export: format } = serde_json::from_slice(&bytes).map_err(invalid)?;
-    if format != FORMAT {
-        return Err(format!(
-            "{shown}: unsupported export format {format}; import it with the newer Quorate version that wrote it"
-        ));
-    }
-    serde_json::from_slice(&bytes).map_err(invalid)
-}
-
-fn planned(document: Document, root: &str) -> Result<Vec<PlannedZnode>, String> {
-    let mut planned = Vec::with_capacity(document.znodes.len());
-    let mut seen = BTreeSet::new();
-    for znode in document.znodes {
-        let invalid = |why: &str| format!("{:?} in the document: {why}; nothing was written", znode.path);
-        let path = paths::absolute(root, &znode.path);
-        if !znode.path.is_empty() {
-            paths::check(&znode.path).and_then(|()| paths::check(&path)).map_err(|why| invalid(&why))?;
-        }
-        if !seen.insert(path.clone()) {
-            return Err(invalid("the path appears twice"));
-        }
-        let data = match (znode.data, znode.data_base64) {
-            (Some(Some(_)), Some(_)) => return Err(invalid("it has both data and data_base64")),
-            (_, Some(text)) => Some(Some(STANDARD.decode(text).map_err(|e| invalid(&format!("data_base64: {e}")))?)),
-            (data, None) => data.map(|data| data.map(String::into_bytes)),
-        };
-        if znode.acl.as_ref().is_some_and(Vec::is_empty) {
-            return Err(invalid("its ACL is empty"));
-        }
-        let entry = |e: Entry| Acl { perms: e.perms, id: Id { scheme: Some(e.scheme.into()), id: Some(e.id.into()) } };
-        let acl = znode.acl.map(|list| list.into_iter().map(entry).collect());
-        planned.push(PlannedZnode { path, data, acl, temporary_acl: None });
-    }
-    Ok(planned)
+    Document::parse(read.map_err(|e| format!("{shown}: {e}"))?).map_err(|why| format!("{shown}: {why}"))
 }
 
 pub(super) fn import(shell: &mut Shell, words: &ParsedArgs) -> Outcome {
@@ -230,7 +129,7 @@ pub(super) fn import(shell: &mut Shell, words: &ParsedArgs) -> Outcome {
         return Err(Failure::new("--skip and --overwrite cannot be combined"));
     }
     let document = read_document(words.args.get(1).map(String::as_str), !shell.options.command.is_empty())?;
-    let mut planned = planned(document, root)?;
+    let mut planned = document.plan(root)?;
     let client = &shell.client;
     check_parents(client, &planned)?;
     let mut found = BTreeSet::new();
@@ -255,7 +154,7 @@ pub(super) fn import(shell: &mut Shell, words: &ParsedArgs) -> Outcome {
         ));
     }
     plan_temporary_acls(client, &mut planned)?;
-    let numbers = highest_numbers(&planned);
+    let numbers = counters::highest_numbers(planned.iter().map(|new| new.path.as_str()));
     let (old, new): (Vec<PlannedZnode>, Vec<PlannedZnode>) =
         planned.into_iter().partition(|new| found.contains(&new.path));
     let overwritten = if overwrite { old.as_slice() } else { &[] };
@@ -313,44 +212,6 @@ fn check_parents(client: &Client, planned: &[PlannedZnode]) -> Outcome {
     Ok(())
 }
 
-/// Returns the highest sequence number under each parent of znodes with sequential names.
-fn highest_numbers(planned: &[PlannedZnode]) -> BTreeMap<String, u64> {
-    let mut highest = BTreeMap::new();
-    for (parent, number) in planned.iter().filter_map(|new| paths::parent(&new.path).zip(counters::number(&new.path))) {
-        let entry = highest.entry(parent.to_owned()).or_insert(number);
-        *entry = number.max(*entry);
-    }
-    highest
-}
-
-/// Makes new sequential names sort after the imported ones. An export has no counters, and a name can end in ten digits
-/// by chance, so a counter that cannot be raised is only a warning.
-fn raise_counters(client: &Client, numbers: &BTreeMap<String, u64>) -> Outcome {
-    let mut progress = Progress::new("raising sequence counters: created and deleted");
-    let mut budget = counters::TOTAL_MAX;
-    for (parent, highest) in numbers {
-        let counter = match client.exists(parent, false) {
-            Err(Error::Refused(_)) => None,
-            stat => stat.at(parent)?.as_ref().map(counters::of),
-        };
-        let missing = (highest + 1).saturating_sub(counter.unwrap_or(0));
-        if missing == 0 {
-            continue;
-        }
-        let lag = Lag { parent: parent.clone(), missing };
-        if counter.is_some() && missing <= budget && counters::raise(client, &lag, &mut progress)?.is_ok() {
-            budget -= missing;
-        } else {
-            print_error(&format!(
-                "warning: the sequence counter of {} was not raised to {highest}: new sequential znodes there may \
-                 collide with imported ones or sort before them",
-                name(parent)
-            ));
-        }
-    }
-    Ok(())
-}
-
 /// Plans a temporary ACL for each parent whose ACL may prevent creating its children. It adds all permissions for this
 /// client's IP address until the import is complete.
 fn plan_temporary_acls(client: &Client, planned: &mut [PlannedZnode]) -> Outcome {
@@ -398,7 +259,8 @@ fn create_all(client: &Client, root: &str, new: &[PlannedZnode], numbers: &BTree
             }
             Ok(())
         });
-    let mut outcome = outcome.and(sent.at(root)).and_then(|()| raise_counters(client, numbers));
+    let warn = |what: String| print_error(&format!("warning: {what}"));
+    let mut outcome = outcome.and(sent.at(root)).and_then(|()| counters::raise_above(client, numbers, warn));
     for znode in new.iter().filter(|n| n.temporary_acl.is_some() && created.contains(n.path.as_str())) {
         let acl = znode.acl.clone().unwrap_or_default();
         outcome = outcome.and(client.set_acl(&znode.path, acl, -1).map(|_| ()).at(&znode.path));

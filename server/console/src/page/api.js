@@ -1,67 +1,46 @@
-// What the page asks its server. The token of a login lives in this module's memory alone: no cookie, so no other site can use it.
+// Requests to the page's server. The login token is kept only in this module, not in a cookie, so no other site can use it.
 
-/** @type {string | null} */
-let token = null;
-export const setToken = (value) => { token = value; };
-export const hasToken = () => token !== null;
+/** @type {{token: string | null}} */
+export const login = { token: null };
 
-/** A refusal in the server's words; `more` is what it says beside them. */
+/** The server's response to a request that failed. `details` is its JSON body. */
 export class Refused extends Error {
-  constructor(status, said) {
-    super(said.error || `The server responded with HTTP status ${status}`);
+  constructor(status, details) {
+    super(details.error || `The server responded with HTTP status ${status}`);
     this.status = status;
-    this.more = said;
+    this.details = details;
   }
 }
 
-/** The server does not answer. */
-export class Silent extends Error {}
-
-const query = (params) => {
-  const pairs = Object.entries(params).filter(([, value]) => value !== undefined && value !== null && value !== '');
-  return pairs.length ? '?' + pairs.map(([key, value]) => `${key}=${encodeURIComponent(value)}`).join('&') : '';
-};
-
 /**
  * @param {string} method @param {string} name @param {Record<string, any>} [params]
- * @param {{body?: BodyInit, headers?: Record<string, string>, signal?: AbortSignal}} [options] @returns {Promise<Response>}
+ * @param {{body?: BodyInit, signal?: AbortSignal}} [options]
  */
-export async function send(method, name, params = {}, { body, headers = {}, signal } = {}) {
+export async function send(method, name, params = {}, { body, signal = AbortSignal.timeout(15000) } = {}) {
+  const query = Object.entries(params).filter(([, value]) => (value ?? '') !== '').map(([key, value]) => `${key}=${encodeURIComponent(value)}`).join('&');
   // Authorization stays free for a reverse proxy that asks for a password.
-  if (token) headers['Quorate-Token'] = token;
-  const limit = signal || AbortSignal.timeout(15000);
-  let answer;
-  try {
-    answer = await fetch('api/' + name + query(params), { method, body, headers, signal: limit });
-  } catch (e) {
-    throw signal?.aborted ? e : new Silent('The server is not responding');
-  }
-  if (answer.ok) return answer;
-  throw new Refused(answer.status, await answer.json().catch(() => ({})));
+  const headers = login.token ? { 'Quorate-Token': login.token } : undefined;
+  const response = await fetch(`api/${name}${query && '?'}${query}`, { method, body, headers, signal, cache: 'no-store' }).catch((cause) => {
+    throw new Error('The server is not responding' + (method === 'GET' ? '' : ', so the change may or may not have been applied'), { cause });
+  });
+  if (response.ok) return response;
+  throw new Refused(response.status, await response.json().catch(() => ({})));
 }
 
 /** @param {string} name @param {Record<string, any>} [params] @param {AbortSignal} [signal] */
 export const get = async (name, params, signal) => (await send('GET', name, params, { signal })).json();
 
-/**
- * Server-sent events. `EventSource` cannot say who asks, so the stream is read here.
- * The first event is `open`: from then on the server reports every change.
- * @param {Record<string, any>} params @param {(event: string, data: any) => void} hear @param {AbortSignal} signal
- */
-export async function follow(params, hear, signal) {
-  const answer = await send('GET', 'live', params, { signal });
-  hear('open', null);
-  const body = /** @type {ReadableStream} */ (answer.body);
+/** Yields the name and data of each server-sent event, and an empty pair for a keepalive. `EventSource` cannot send the token. */
+export async function* events(params, signal) {
+  const body = /** @type {ReadableStream} */ ((await send('GET', 'live', params, { signal })).body);
   const reader = body.pipeThrough(new TextDecoderStream()).getReader();
   let held = '';
-  for (;;) {
-    const { value, done } = await reader.read();
-    if (done) throw new Silent('The server closed the event stream');
-    const messages = (held + value).split('\n\n');
-    held = messages.pop() || '';
+  for (let chunk; !(chunk = await reader.read()).done;) {
+    const messages = (held + chunk.value).split('\n\n');
+    held = messages.pop() ?? '';
     for (const message of messages) {
-      const found = /^event: (.*)\ndata: (.*)$/.exec(message);
-      if (found) hear(found[1], JSON.parse(found[2]));
+      const found = /^event: (.*)\ndata: (.*)$/s.exec(message);
+      yield found ? [found[1], JSON.parse(found[2])] : [];
     }
   }
 }

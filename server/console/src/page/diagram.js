@@ -1,47 +1,30 @@
-// What happened, message by message: the space-time diagram of this server's recording, in a frame with scripts and an origin of its own.
+// The space-time diagram of this server's recording, in a frame with an origin of its own.
 import { send } from './api.js';
-import { h, save, toast } from './dom.js';
-import { S, frame } from './state.js';
+import { h, save } from './dom.js';
+import { about, ask, set, toast } from './state.js';
 
-/** Drawing may take this long, ms. */
-const LONG = 90000;
-
-function why() {
-  if (!S.about?.records) return 'Recording is off. Set quorate.record=FILE in this server’s configuration.';
-  return S.about.super ? null : 'Only the super user may view a recording, because it contains all data and passwords.';
-}
-
-async function file(at) {
-  try {
-    const answer = await send('GET', 'picture', { at }, { signal: AbortSignal.timeout(LONG) });
-    save(await answer.blob(), `quorate-s${S.ensemble.own}-${at || 'now'}.html`);
-  } catch (error) {
-    toast(error.message);
-  }
-}
+/** How long rendering may take, in ms. */
+const TIMEOUT = 90000;
+const render = (method, at) => send(method, 'picture', { at }, { signal: AbortSignal.timeout(TIMEOUT) });
 
 async function open(at) {
-  const box = document.createElement('dialog');
-  const room = h('div.room', null, h('p.dim', { role: 'status' }, 'Rendering …'));
-  const close = () => box.close();
-  box.className = 'diagram';
-  box.setAttribute('aria-label', 'Message diagram');
-  box.append(h('header.line', null, h('b', null, at ? 'Messages around this event' : 'Messages in the last minute'), h('span.dim', null, `recorded by s${S.ensemble.own}`), h('span.grow'),
-    h('button', { onclick: () => file(at) }, 'Download'), h('button', { autofocus: true, onclick: close }, 'Close')), room);
-  box.onclose = () => { box.remove(); frame.focus(); };
-  document.body.append(box);
-  box.showModal();
+  const { server } = about();
+  const shown = { view: h('p.dim', { role: 'status' }, 'Rendering …') };
+  const download = () => render('GET', at).then(async (response) => save(await response.blob(), `quorate-s${server}-${at || 'now'}.html`), (error) => toast(error.message));
+  ask({ title: `${at ? 'Messages around this event' : 'Messages in the last minute'}, recorded by s${server}`, look: 'diagram',
+    body: () => [shown.view, h('button', { type: 'button', onclick: download }, 'Download')] });
   try {
-    const { id, ago, span } = await (await send('POST', 'picture', { at }, { signal: AbortSignal.timeout(LONG) })).json();
-    const dark = document.documentElement.classList.contains('dark') ? 1 : 0;
-    room.replaceChildren(h('iframe', { src: `api/picture/${id}#ago=${ago}&span=${span}&dark=${dark}`, title: 'Space-time diagram' }));
+    const { id, ago, span } = await (await render('POST', at)).json();
+    const dark = Number(document.documentElement.classList.contains('dark'));
+    set({ view: h('iframe', { src: `api/picture/${id}#ago=${ago}&span=${span}&dark=${dark}`, title: 'Space-time diagram' }) }, shown);
   } catch (error) {
-    room.replaceChildren(h('p', { role: 'alert' }, error.message));
+    set({ view: h('p', { role: 'alert' }, error.message) }, shown);
   }
 }
 
-/** Opens the diagram around a time, or of the last minute. */
+/** Returns a button that opens the diagram around a time, or else of the last minute. */
 export function diagramButton(text, at = undefined) {
-  const not = why();
-  return h('button.plain.link', { type: 'button', 'aria-disabled': !!not, title: not || 'Open a space-time diagram that shows each message as an arrow', onclick: () => (not ? toast(not) : open(at)) }, text);
+  const denial = !about().records ? 'Recording is off. Set quorate.record=FILE in this server’s configuration.'
+    : !about().super && 'Only the super user may view a recording, because it contains all data and passwords.';
+  return h('button.plain.link', { 'aria-disabled': !!denial, title: denial || 'Open a space-time diagram that shows each message as an arrow', onclick: () => (denial ? toast(denial) : open(at)) }, text);
 }

@@ -1,39 +1,30 @@
-// Elements and words. Names and values of users reach the page here, and only ever as text.
-
-/** An element by its id. @returns {any} */
-export const $ = (id) => document.getElementById(id);
-
-function fill(el, props, kids) {
-  for (const [key, value] of Object.entries(props || {})) {
-    if (key.startsWith('on')) el.addEventListener(key.slice(2), value);
-    else if (key === 'css') el.style.cssText = value;
-    else if (key.startsWith('aria-') && typeof value === 'boolean') el.setAttribute(key, String(value));
-    else if (value !== null && value !== undefined && value !== false) el.setAttribute(key, value === true ? '' : value);
-  }
-  el.append(...kids.flat(9).filter((kid) => kid !== null && kid !== undefined && kid !== false));
-  return el;
-}
+// Elements and words. Names and values of users reach the page only as text.
+import { h as element } from './preact.js';
 
 /**
- * `h('td.num', {title: '…'}, 'text', element)`.
- * @param {string} tag @param {object | null} [props] @param {any[]} kids @returns {any}
+ * Preact's `h`, with classes in the tag and optional properties: `h('td.num', {title: '…'}, 'text', h('b', 'more'))`.
+ * @param {any} tag @param {any[]} rest @returns {any}
  */
-export function h(tag, props, ...kids) {
+export function h(tag, ...rest) {
+  const props = rest[0]?.constructor === Object ? rest.shift() : {};
+  if (typeof tag !== 'string' || !tag.includes('.')) return element(tag, props, ...rest);
   const [name, ...classes] = tag.split('.');
-  const el = document.createElement(name || 'div');
-  if (classes.length) el.className = classes.join(' ');
-  return fill(el, props, kids);
+  return element(name, { class: classes.join(' '), ...props }, ...rest);
 }
 
-/** The same for drawings. @param {string} name @param {object | null} props @param {any[]} kids @returns {any} */
-export const svg = (name, props, ...kids) => fill(document.createElementNS('http://www.w3.org/2000/svg', name), props, kids);
-
 /** A sign is a shape and a word; its colour only repeats them. @param {string} kind @param {any[]} text */
-export const sign = (kind, ...text) => h('span.sign.' + kind, null, text);
+export const sign = (kind, ...text) => h('span.sign.' + kind, text);
 
-export const MIN = 60e3;
+/** A row of buttons of which one is pressed. `options` has the key and the text of each, and perhaps why it is disabled. */
+export const pick = (label, options, chosen, choose) => h('span.pick', { role: 'group', 'aria-label': label },
+  options.map(([key, text, denial]) => h('button', { 'aria-pressed': key === chosen, disabled: !!denial, title: denial || null, onclick: () => choose(key) }, text)));
+
+/** Lists the first of `count` paths. */
+export const pathList = (paths, count) => h('ul.paths', paths.map((path) => h('li.mono', h('bdi', path))), count > paths.length && h('li.dim', `and ${num(count - paths.length)} more`));
+
+const MIN = 60e3;
 export const HOUR = 60 * MIN;
-export const DAY = 24 * HOUR;
+const DAY = 24 * HOUR;
 
 // Making one costs more than drawing a row.
 const FORMATS = [0, 1, 2].map((d) => new Intl.NumberFormat('en-US', { minimumFractionDigits: d, maximumFractionDigits: d }));
@@ -71,8 +62,7 @@ export const when = (at) =>
 
 export const hex = (x, digits) => Math.floor(x).toString(16).padStart(digits, '0');
 /** A zxid as the log and the commands write it; its epoch and counter are in the tooltip. */
-export const zxidText = (zxid) => '0x' + hex(zxid, 1);
-export const zxid = (value) => h('span.mono', { title: `epoch ${Math.floor(value / 2 ** 32)}, transaction ${value % 2 ** 32}` }, zxidText(value));
+export const zxid = (value) => h('span.mono', { title: `epoch ${Math.floor(value / 2 ** 32)}, transaction ${value % 2 ** 32}` }, '0x' + hex(value, 1));
 
 export const join = (parent, name) => (parent === '/' ? '/' : parent + '/') + name;
 export const parentOf = (path) => path.slice(0, path.lastIndexOf('/')) || '/';
@@ -82,49 +72,9 @@ export const addressOf = (path) => '#/tree' + (path === '/' ? '' : path.split('/
 
 export const isNarrow = () => innerWidth < 821;
 
-let toastTimer = 0;
-/** Says something for a moment. */
-export function toast(text) {
-  $('toast').textContent = text;
-  $('toast').hidden = false;
-  clearTimeout(toastTimer);
-  toastTimer = setTimeout(() => { $('toast').hidden = true; }, 3500);
-}
-
-/** Gives the reader a file. @param {Blob} blob @param {string} name */
+/** Downloads a file. @param {Blob} blob @param {string} name */
 export function save(blob, name) {
-  const url = URL.createObjectURL(blob);
-  h('a', { href: url, download: name }).click();
-  setTimeout(() => URL.revokeObjectURL(url), 10000);
-}
-
-/** @param {string} text */
-export function copy(text) {
-  // Without TLS browsers give no clipboard but to pages of their own machine.
-  if (navigator.clipboard) navigator.clipboard.writeText(text).then(() => toast('Copied ' + text), () => toast('Cannot copy: the browser denied access to the clipboard'));
-  else toast('Cannot copy: the browser allows clipboard access only over HTTPS or on localhost');
-}
-
-/**
- * A question in front of the page. `then` does what is asked for, and returns, perhaps later, why it could not.
- * @param {{title: string, body: any, yes: string, danger?: boolean, then: () => any, no?: () => void}} question
- */
-export function ask({ title, body, yes, danger, then, no }) {
-  const dialog = $('dialog');
-  const wrong = h('p', { role: 'alert', hidden: true });
-  const go = h('button.' + (danger ? 'danger' : 'main'), null, yes);
-  const submit = async (event) => {
-    event.preventDefault();
-    go.disabled = true;
-    const bad = await then();
-    go.disabled = false;
-    if (!bad) return dialog.close('yes');
-    wrong.replaceChildren(sign('no', ''), ' ' + bad);
-    wrong.hidden = false;
-  };
-  dialog.replaceChildren(h('form', { method: 'dialog', onsubmit: submit }, h('h1', null, title), body, wrong,
-    h('div.ends', null, yes !== 'Close' && h('button', { type: 'button', onclick: () => dialog.close() }, 'Cancel'), go)));
-  dialog.returnValue = '';
-  dialog.onclose = () => { if (dialog.returnValue !== 'yes') no?.(); };
-  dialog.showModal();
+  const href = URL.createObjectURL(blob);
+  Object.assign(document.createElement('a'), { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 10000);
 }

@@ -1,143 +1,113 @@
 // One field for paths, values, sessions, servers and screens.
-import { get } from './api.js';
-import { $, addressOf, h, num } from './dom.js';
-import { S, frame } from './state.js';
+//
+// `S.find` holds the `text` and when it was `typed`, the selected `hit`, the number of `rounds` that the user has asked for, and whether
+// Enter `opens` the first hit once it arrives. The hits are derived from that text alone.
+import { addressOf, h, isNarrow, nameOf, num, plural } from './dom.js';
+import { S, focus, go, set, status } from './state.js';
+import { ONCE, know, redraw } from './store.js';
 
-/** A pause in typing before the server is asked, ms. */
+/** The pause in typing after which the server is asked, in ms. */
 const PAUSE = 180;
-let hits = [];
-let hit = 0;
-let turn = 0;
-/** @type {AbortController | null} */
-let asking = null;
+/** The number of rounds without a hit that follow by themselves. */
+const ROUNDS = 10;
+const SESSIONS_MAX = 5;
 
-const screens = (names) => names.map(([key, text], i) => ({ what: 'page', href: '#/' + key, text, more: String(i + 1) }));
+const znodeHit = (what, { path, below }) => ({ what, href: addressOf(path), text: path, more: below > 0 && plural(below, 'descendant') });
+
+/** Returns the hits in the tree so far. The server searches for some seconds in each round. */
+function searchTree(q, rounds) {
+  const found = { hits: new Map(), looked: 0, cut: 0, rounds: 0, done: false, isBusy: false, error: '' };
+  const add = (key, hit) => found.hits.has(key) || found.hits.set(key, hit);
+  for (let from; !found.done && found.rounds < rounds + (found.hits.size ? 0 : ROUNDS); found.rounds++) {
+    const { value, error, isLate } = know('find', { q, from }, ONCE);
+    if (!value) return { ...found, isBusy: !error, error: error?.message ?? (isLate ? 'Still searching …' : '') };
+    if (value.exact) add(value.exact.path, znodeHit('go to', value.exact));
+    for (const one of value.paths) add(one.path, { ...znodeHit('znode', one), isExact: nameOf(one.path) === q });
+    for (const { path, text } of value.values) add('value ' + path, { what: 'value', href: addressOf(path), text: text.replace(/\s+/g, ' '), more: path });
+    Object.assign(found, { looked: found.looked + value.looked, cut: found.cut + value.cut, done: value.done });
+    from = value.next;
+  }
+  return found;
+}
+
+function search(find, screens) {
+  const q = find.text.trim();
+  const low = q.toLowerCase();
+  const pages = screens.map(([key, text], i) => ({ what: 'page', href: '#/' + key, text, more: i + 1, isExact: key === low })).filter(({ text }) => text.toLowerCase().startsWith(low));
+  if (!q) return { hits: pages, note: 'Type part of a path, value, address or session id' };
+  const ensemble = status().value;
+  const servers = (ensemble?.servers ?? []).filter(({ sid, address }) => 's' + sid === low || address?.includes(low))
+    .map(({ sid, address, role }) => ({ what: 'server', href: '#/ensemble/' + sid, text: `s${sid} ${address ?? ''}`, more: role, isExact: 's' + sid === low }));
+  if (Date.now() - find.typed < PAUSE && !find.opens) return { hits: [...pages, ...servers], note: 'Searching …', isBusy: true };
+  const tree = searchTree(q, find.rounds);
+  const { value: sessions, error, isLate } = know('sessions', { filter: q, limit: SESSIONS_MAX }, { pace: 2000 });
+  const hits = [...pages, ...servers, ...tree.hits.values(), ...(sessions?.sessions ?? []).map(({ id, connection }) =>
+    ({ what: 'session', href: '#/sessions/' + id, text: `${id} ${connection?.remote ?? ''}`, more: connection?.user }))];
+  hits.sort((a, b) => Number(!!b.isExact) - Number(!!a.isExact));
+  const isBusy = tree.isBusy || (!hits.length && !sessions && !error && !isLate);
+  const looked = `${num(tree.looked)}${ensemble?.znodes > tree.looked ? ' of ' + num(ensemble.znodes) : ''} znodes`;
+  const note = [
+    tree.error || (isBusy ? 'Searching …' : hits.length ? '' : tree.done ? `No name or value contains “${q}”.` : `No matches in ${looked}.`),
+    new TextEncoder().encode(q).length < 3 && 'Values are searched from three characters on.',
+    tree.cut > 0 && `Only the first 64 KiB of ${plural(tree.cut, 'long value')} were searched.`,
+    sessions?.count > SESSIONS_MAX && `${num(sessions.count - SESSIONS_MAX)} more sessions match.`,
+  ].filter(Boolean).join(' ');
+  const more = !tree.done && !tree.isBusy && !tree.error && { what: 'more', text: `Continue searching (${looked} searched)`, rounds: tree.rounds + 1 };
+  return { hits: more ? [...hits, more] : hits, note, isBusy };
+}
+
+function close() {
+  S.find = null;
+  document.getElementById('find')?.blur();
+  focus();
+}
+
+function choose({ href = '', rounds = 0 }) {
+  if (rounds) return set({ rounds }, S.find);
+  close();
+  S.inside = true;
+  return go(href);
+}
 
 function mark(text, q) {
   const i = q ? text.toLowerCase().indexOf(q.toLowerCase()) : -1;
-  return i < 0 ? text : [text.slice(0, i), h('mark', null, text.slice(i, i + q.length)), text.slice(i + q.length)];
+  return i < 0 ? text : [text.slice(0, i), h('mark', text.slice(i, i + q.length)), text.slice(i + q.length)];
 }
 
-function show(q, note) {
-  hit = Math.min(hit, Math.max(0, hits.length - 1));
-  const find = $('find');
-  find.setAttribute('aria-expanded', 'true');
-  find.setAttribute('aria-activedescendant', 'found' + hit);
-  $('found').hidden = false;
-  $('found').replaceChildren(...hits.map((r, i) => h('a', { id: 'found' + i, href: r.href || null, role: 'option', 'aria-selected': i === hit, onmousedown: (event) => { event.preventDefault(); choose(i); } },
-    h('span.dim.small', null, r.what), h('span.what.mono', null, h('bdi', null, mark(r.text, q))), h('span.dim.small', null, r.more || ''))), h('p', null, note));
-}
-
-async function look(names) {
-  const q = $('find').value.trim();
-  const mine = ++turn;
-  asking?.abort();
-  if (!q) {
-    hits = screens(names);
-    return show(q, 'Type part of a path, value, address or session id');
+/** @param {string[][]} screens the key and the name of each screen */
+export function finder(screens) {
+  const { find } = S;
+  /** @type {{hits: any[], note?: string, isBusy?: boolean}} */
+  const { hits, note, isBusy } = find ? search(find, screens) : { hits: [] };
+  const selected = Math.min(find?.hit, hits.length - 1);
+  if (find?.opens && (!isBusy || hits[0]?.isExact)) {
+    find.opens = false;
+    if (hits[0]) queueMicrotask(() => choose(hits[0]));
   }
-  const low = q.toLowerCase();
-  hits = screens(names).filter((s) => s.text.toLowerCase().startsWith(low));
-  const servers = (S.ensemble?.servers || []).filter((s) => 's' + s.sid === low || s.address?.includes(low));
-  hits.push(...servers.map((s) => ({ what: 'server', href: '#/ensemble/' + s.sid, text: `s${s.sid} ${s.address || ''}`, more: s.role || (s.evidence === 'none' ? 'unknown' : 'down') })));
-  show(q, 'Searching …');
-  asking = new AbortController();
-  const signal = asking.signal;
-  const sessions = get('sessions', { filter: q, limit: 5 }, signal).then((said) => said.sessions, () => []);
-  await search({ q, mine, signal, sessions, looked: 0, from: undefined });
-}
-
-/** So many rounds without a hit follow by themselves. */
-const ROUNDS = 10;
-const below = (r) => (r.below ? num(r.below) + (r.below === 1 ? ' descendant' : ' descendants') : '');
-
-/**
- * Asks for the next part of the tree, and shows what it brings. The server looks for some seconds at a time; what is left comes when
- * somebody wants it, and by itself while nothing is found.
- */
-async function search(what, round = 1) {
-  const { q, mine, signal } = what;
-  let found;
-  try {
-    found = await get('find', { q, from: what.from }, AbortSignal.any([signal, AbortSignal.timeout(15000)]));
-  } catch (error) {
-    if (mine === turn) show(q, error.message);
-    return;
-  }
-  if (mine !== turn) return;
-  const { exact, paths, values, done, next } = found;
-  const known = new Set(hits.map((r) => r.what + r.href));
-  const add = (r) => { if (!known.has(r.what + r.href)) hits.push(r); };
-  hits = hits.filter((r) => !r.act);
-  if (!what.from && exact) hits.unshift({ what: 'go to', href: addressOf(exact.path), text: exact.path, more: below(exact) });
-  paths.filter((r) => r.path !== exact?.path).forEach((r) => add({ what: 'znode', href: addressOf(r.path), text: r.path, more: below(r) }));
-  values.forEach((r) => add({ what: 'value', href: addressOf(r.path), text: r.text.replace(/\s+/g, ' '), more: r.path.slice(-34) }));
-  if (!what.from) {
-    for (const s of await what.sessions) add({ what: 'session', href: '#/sessions/' + s.id, text: `${s.id} ${s.connection?.remote || ''}`, more: s.connection?.user || '' });
-    if (mine !== turn) return;
-  }
-  what.looked += found.looked;
-  what.from = next;
-  const all = S.ensemble?.znodes;
-  const so = `${num(what.looked)}${all > what.looked ? ' of ' + num(all) : ''} znodes`;
-  if (!done && !hits.length && round < ROUNDS) {
-    show(q, `Searching … no matches in ${so} so far`);
-    return search(what, round + 1);
-  }
-  const go = () => { show(q, 'Searching …'); search(what); };
-  if (!done) hits.push({ what: 'more', text: `Continue searching (${so} searched)`, act: go });
-  const none = `No name or value contains “${q}”. To open a znode directly, type its full path and press Enter.`;
-  show(q, hits.some((r) => r.href) ? 'Paths first, then values and sessions.' : done ? none : `No matches in ${so}.`);
-}
-
-function choose(i) {
-  if (!hits[i]) return;
-  if (hits[i].act) return hits[i].act();
-  const { href } = hits[i];
-  $('find').value = '';
-  $('find').blur();
-  S.inside = true;
-  frame.go(href);
-}
-
-/** @param {[string, string][]} names keys and names of the screens */
-export function startFinder(names) {
-  const find = $('find');
-  let typing = 0;
-  find.addEventListener('input', () => {
-    hit = 0;
-    clearTimeout(typing);
-    typing = setTimeout(() => look(names), PAUSE);
-  });
-  find.addEventListener('focus', () => look(names));
-  find.addEventListener('blur', () => {
-    turn++;
-    asking?.abort();
-    $('found').hidden = true;
-    find.setAttribute('aria-expanded', 'false');
-  });
-  find.addEventListener('keydown', (event) => {
-    if (event.key === 'Escape') {
-      find.value = '';
-      find.blur();
-      frame.focus();
-    } else if (event.key === 'Enter') {
-      // A path needs no search.
-      const path = find.value.trim();
-      if (hits[hit] && (hit || !path.startsWith('/') || hits[0].what === 'go to')) choose(hit);
-      else if (path.startsWith('/')) {
-        hits = [{ href: addressOf(path.length > 1 ? path.replace(/\/$/, '') : path) }];
-        choose(0);
-      }
-    } else if (event.key === 'ArrowDown' || event.key === 'ArrowUp') {
-      hit = (hit + (event.key === 'ArrowDown' ? 1 : hits.length - 1)) % Math.max(1, hits.length);
-      document.querySelectorAll('#found a').forEach((a, i) => a.setAttribute('aria-selected', String(i === hit)));
-      find.setAttribute('aria-activedescendant', 'found' + hit);
-      $('found' + hit)?.scrollIntoView({ block: 'nearest' });
-    } else {
-      return;
-    }
+  const oninput = (event) => {
+    set({ find: { text: event.target.value, typed: Date.now(), hit: 0, rounds: 1 } });
+    setTimeout(redraw, PAUSE);
+  };
+  const onkeydown = (event) => {
+    const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
+    const text = event.target.value.trim();
+    if (event.key === 'Escape') close();
+    else if (!find || (!step && event.key !== 'Enter')) return;
+    else if (step) set({ hit: (selected + step + hits.length) % hits.length || 0 }, find).then(() => document.getElementById('found' + find.hit)?.scrollIntoView({ block: 'nearest' }));
+    else if (selected > 0) choose(hits[selected]);
+    // A path needs no search.
+    else if (text.startsWith('/')) choose({ href: addressOf(text.replace(/(.)\/$/, '$1')) });
+    else set({ opens: true }, find);
     event.preventDefault();
-    event.stopPropagation();
-  });
+  };
+  const item = (hit, i) => h('a', { id: 'found' + i, href: hit.href, role: 'option', 'aria-selected': i === selected, onmousedown: (event) => { event.preventDefault(); choose(hit); } },
+    h('span.dim.small', hit.what), h('span.what.mono', h('bdi', mark(hit.text, find.text.trim()))), h('span.dim.small', hit.more));
+  return h('div', { id: 'finder' },
+    h('input', {
+      id: 'find', value: find?.text ?? '', role: 'combobox', 'aria-expanded': !!find, 'aria-controls': 'found', 'aria-activedescendant': find ? 'found' + selected : null,
+      placeholder: isNarrow() ? 'Find' : 'Find or go to', 'aria-label': 'Find a path, value, session or server', spellcheck: false, autocomplete: 'off',
+      // Switching to another window keeps the text.
+      oninput, onkeydown, onfocus: (event) => find || oninput(event), onblur: () => document.hasFocus() && set({ find: null }),
+    }),
+    h('kbd', '/'), find && h('div', { id: 'found', role: 'listbox' }, hits.map(item), note && h('p', note)));
 }

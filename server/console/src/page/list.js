@@ -1,201 +1,104 @@
-// Lists that hold what is in view and no more: a million rows cost what ten do.
+// Lists that draw and request only the rows in view.
 import { h } from './dom.js';
+import { Component } from './preact.js';
+import { know, redraw } from './store.js';
 
-/** A longer box is more than browsers lay out: above it the scroll bar stands for more than it is long. Pixels. */
-const TALL = 8e6;
+/** The height in pixels of the longest box that browsers lay out. A longer list scrolls by more than its scroll bar. */
+const HEIGHT_MAX = 8e6;
+/** How long after a scroll the page is drawn, which requests the new rows, in ms. */
+const SCROLL_PAUSE = 120;
+/** The number of rows in one response. */
+export const PAGE = 100;
+
+/** Returns what is known about the page of a route that holds row `i`. */
+export const pageOf = (name, params, i, pace = 2000) => know(name, { ...params, from: i - (i % PAGE), limit: PAGE }, { pace });
 
 /**
- * @param {{label: string, height: number, count: () => number, row: (i: number) => any, selected?: number,
- *   move?: (i: number, clicked: boolean) => void, enter?: (i: number) => void, key?: (event: KeyboardEvent) => any,
- *   onscroll?: (list: any) => void}} options
+ * `row` returns the contents of a row. `move` selects a row, and returns false while that row is not loaded. The row `selected` is
+ * scrolled into view whenever `chosen` changes. `footer` gets the first row in view.
+ * @typedef {{label: string, look?: string, height: number, count: number, row: (i: number) => any, selected?: number, chosen?: any,
+ *   move?: (i: number, isClick: boolean) => any, enter?: () => void, press?: (key: string, list: List) => any, footer?: (top: number) => any}} ListProps
  */
-export function vlist({ label, height, count, row, selected = -1, move, enter, key, onscroll }) {
-  const space = h('div.space');
-  const rows = h('div.vrows');
-  const box = h('div.vlist', { tabindex: 0, role: 'listbox', 'aria-label': label, css: `--row:${height}px` }, space, rows);
-  /** Rows that are in the page, by their places. @type {Map<number, any>} */
-  const drawn = new Map();
-  // The place from which the rows are laid out: near them, because browsers know no lengths of many millions of pixels.
-  let base = 0;
-  const list = { box, selected, top: 0, rows: 0, draw, show, select };
-  const total = () => count() * height;
-  // Pixels of the list for each pixel of the scroll bar.
-  const ratio = () => (total() <= TALL ? 1 : (total() - box.clientHeight) / (TALL - box.clientHeight));
-  const set = (style, name, value) => { if (style[name] !== value) style[name] = value; };
 
-  function make(i) {
-    const el = row(i);
-    el.classList.add('vrow');
-    el.id = 'row' + i;
-    el.setAttribute('role', 'option');
-    el.setAttribute('aria-selected', String(i === list.selected));
-    el.setAttribute('aria-setsize', String(count()));
-    el.setAttribute('aria-posinset', String(i + 1));
-    el.style.top = (i - base) * height + 'px';
-    return el;
-  }
-  /** Brings the rows up to date. What looks as before stays: somebody may be about to click it. */
-  function draw() {
-    lay((i, old) => {
-      const el = make(i);
-      if (old?.isEqualNode(el)) return old;
-      old?.remove();
-      return el;
-    });
-  }
-  /** Only what comes into view is made. */
-  const scroll = () => lay((i, old) => old || make(i));
+/** @extends {Component<ListProps>} */
+export class List extends Component {
+  /** @type {any} */
+  box = null;
+  top = 0;
+  room = 0;
+  /** The row that a key has selected, until it is loaded. */
+  wanted = -1;
+  revealed = null;
+  timer = 0;
+  /** The rows since the page was last drawn. A scroll draws only those that it brings into view. */
+  drawn = new Map();
+  measure = () => {
+    [this.top, this.room] = [this.box.scrollTop, this.box.clientHeight];
+    this.forceUpdate();
+    this.timer ||= setTimeout(() => { this.timer = 0; redraw(); }, SCROLL_PAUSE);
+  };
+  observer = new ResizeObserver(this.measure);
+  keep = (box) => { this.box = box ?? this.box; };
 
-  function lay(take) {
-    const room = box.clientHeight;
-    const top = box.scrollTop;
-    const y = top * ratio();
-    const first = Math.max(0, Math.floor(y / height) - 2);
-    const last = Math.min(count(), Math.ceil((y + room) / height) + 2);
-    if (Math.abs(first - base) > 100000) {
-      base = first;
-      drawn.forEach((el) => el.remove());
-      drawn.clear();
-    }
-    set(space.style, 'height', Math.min(total(), TALL) + 'px');
-    set(rows.style, 'transform', `translateY(${Math.round(top - y + base * height)}px)`);
-    for (const [i, el] of drawn) {
-      if (i >= first && i < last) continue;
-      el.remove();
-      drawn.delete(i);
-    }
-    const fresh = [];
-    for (let i = first; i < last; i++) {
-      const old = drawn.get(i);
-      const el = take(i, old);
-      if (el !== old) fresh.push(el);
-      drawn.set(i, el);
-    }
-    rows.append(...fresh);
-    if (list.selected >= first && list.selected < last) box.setAttribute('aria-activedescendant', 'row' + list.selected);
-    else box.removeAttribute('aria-activedescendant');
-    list.top = Math.round(y / height);
-    list.rows = Math.floor(room / height);
-    onscroll?.(list);
+  componentDidMount() {
+    this.observer.observe(this.box);
   }
-  function show(i) {
-    const y = box.scrollTop * ratio();
-    const at = i * height;
-    if (at < y) box.scrollTop = at / ratio();
-    else if (at + height > y + box.clientHeight) box.scrollTop = (at + height - box.clientHeight) / ratio();
+  componentWillReceiveProps() {
+    this.drawn.clear();
   }
-  function select(i, clicked = false) {
-    if (!move || !count()) return;
-    list.selected = Math.max(0, Math.min(count() - 1, i));
-    show(list.selected);
-    draw();
-    move(list.selected, clicked);
+  componentWillUnmount() {
+    this.observer.disconnect();
   }
-  let waits = false;
-  box.addEventListener('scroll', () => {
-    if (waits) return;
-    waits = true;
-    requestAnimationFrame(() => { waits = false; scroll(); });
-  });
-  // By its place: the row may be drawn anew between the press and the release.
-  box.addEventListener('click', (event) => {
-    const i = Math.floor((box.scrollTop * ratio() + event.clientY - box.getBoundingClientRect().top) / height);
-    if (i < count() && event.target !== box && !event.target.closest('a, button')) select(i, true);
-  });
-  box.addEventListener('keydown', (event) => {
-    if (event.target !== box || event.ctrlKey || event.metaKey || event.altKey) return;
-    const page = Math.max(1, list.rows - 1);
-    const steps = { ArrowDown: list.selected + 1, ArrowUp: list.selected - 1, PageDown: list.selected + page, PageUp: list.selected - page, Home: 0, End: count() - 1 };
-    const to = steps[event.key];
-    if (to !== undefined && move) select(to);
-    else if (event.key === 'Enter' && enter) enter(list.selected);
-    else if (!key?.(event)) return;
+  componentDidUpdate() {
+    const { selected = -1, chosen, move } = this.props;
+    if (this.wanted >= 0 && move?.(this.wanted, false)) this.wanted = -1;
+    if (selected < 0 || chosen === this.revealed || !this.room) return;
+    this.revealed = chosen;
+    this.show(selected);
+  }
+  /** The pixels of the list for each pixel of the scroll bar. */
+  ratio() {
+    const total = this.props.count * this.props.height;
+    return total <= HEIGHT_MAX ? 1 : (total - this.room) / (HEIGHT_MAX - this.room);
+  }
+  show(i) {
+    const [y, at, { height }] = [this.box.scrollTop * this.ratio(), i * this.props.height, this.props];
+    if (at < y) this.box.scrollTop = at / this.ratio();
+    else if (at + height > y + this.room) this.box.scrollTop = (at + height - this.room) / this.ratio();
+  }
+  select(i) {
+    this.wanted = Math.min(Math.max(0, i), this.props.count - 1);
+    this.show(this.wanted);
+    redraw();
+  }
+  onkeydown = (event) => {
+    const { count, height, selected = -1, move, enter, press } = this.props;
+    if (event.target !== this.box || event.ctrlKey || event.metaKey || event.altKey) return;
+    const [at, page] = [this.wanted < 0 ? selected : this.wanted, Math.max(1, Math.floor(this.room / height) - 1)];
+    const to = { ArrowDown: at + 1, ArrowUp: at - 1, PageDown: at + page, PageUp: at - page, Home: 0, End: count - 1 }[event.key];
+    if (to !== undefined && move) this.select(to);
+    else if (event.key === 'Enter' && enter) enter();
+    else if (!press?.(event.key, this)) return;
     event.preventDefault();
-    event.stopPropagation();
-  });
-  new ResizeObserver(draw).observe(box);
-  return list;
-}
+  };
 
-/** Rows of a page. */
-const PAGE = 100;
-/** Pages that are kept. */
-const KEPT = 60;
-/** Whoever scrolls fast passes pages that nobody reads: after this pause the newest ones are asked for, ms. */
-const PAUSE = 40;
-const NEWEST = 4;
-
-/** Rows that the server sends in pages, when they come into view. */
-export class Pages {
-  /**
-   * @param {(from: number, limit: number) => Promise<{count: number, rows: any[]}>} load
-   * @param {() => void} changed @param {(error: any) => void} [failed]
-   */
-  constructor(load, changed, failed) {
-    this.load = load;
-    this.changed = changed;
-    this.failed = failed;
-    this.count = 0;
-    /** @type {Map<number, any[]>} */
-    this.pages = new Map();
-    this.asked = new Set();
-    this.stale = new Set();
-    this.wanted = new Set();
-    /** @type {any} */
-    this.timer = 0;
-    this.turn = 0;
-  }
-  /** The row, if it is here; otherwise it comes. */
-  get(i) {
-    const page = Math.floor(i / PAGE);
-    const rows = this.pages.get(page);
-    if (!rows || this.stale.has(page)) this.want(page);
-    return rows?.[i % PAGE];
-  }
-  want(page) {
-    this.wanted.delete(page);
-    this.wanted.add(page);
-    this.timer ||= setTimeout(() => {
-      const newest = [...this.wanted].slice(-NEWEST);
-      this.wanted.clear();
-      this.timer = 0;
-      newest.forEach((one) => this.ask(one));
-    }, PAUSE);
-  }
-  /** Those rows that are here, with their places. */
-  *here() {
-    for (const [page, rows] of this.pages) for (let i = 0; i < rows.length; i++) yield [page * PAGE + i, rows[i]];
-  }
-  async ask(page) {
-    if (this.asked.has(page)) return;
-    this.asked.add(page);
-    const turn = this.turn;
-    try {
-      const { count, rows } = await this.load(page * PAGE, PAGE);
-      if (turn !== this.turn) return;
-      this.count = count;
-      this.pages.delete(page);
-      this.pages.set(page, rows);
-      this.stale.delete(page);
-      if (this.pages.size > KEPT) this.pages.delete([...this.pages.keys()][0]);
-      this.changed();
-    } catch (error) {
-      if (turn === this.turn) this.failed?.(error);
-    } finally {
-      this.asked.delete(page);
-    }
-  }
-  /** Asks again for what is in view; until it comes, the old rows stand. */
-  async refresh() {
-    for (const page of this.pages.keys()) this.stale.add(page);
-    await this.ask(this.pages.keys().next().value ?? 0);
-  }
-  /** Other rows altogether. */
-  async reset() {
-    this.turn++;
-    this.asked = new Set();
-    this.pages.clear();
-    this.stale.clear();
-    await this.ask(0);
+  render() {
+    const { label, look = '', height, count, row, selected, move, footer } = this.props;
+    const y = this.top * this.ratio();
+    const first = Math.max(0, Math.floor(y / height) - 2);
+    const length = Math.max(0, Math.min(count, Math.ceil((y + this.room) / height) + 2) - first);
+    const draw = (i) => h('div.vrow', {
+      key: i, id: label + i, role: 'option', 'aria-selected': i === selected, 'aria-setsize': count, 'aria-posinset': i + 1,
+      onclick: (event) => event.target.closest('a, button') || move?.(i, true),
+    }, row(i));
+    this.drawn = new Map(Array.from({ length }, (_, n) => [first + n, this.drawn.get(first + n) ?? draw(first + n)]));
+    return [
+      h('div.vlist' + look, {
+        ref: this.keep, tabindex: 0, role: 'listbox', 'aria-label': label, 'aria-activedescendant': label + selected, style: `--row:${height}px`,
+        onscroll: this.measure, onkeydown: this.onkeydown,
+      }, h('div.space', { style: `height:${Math.min(count * height, HEIGHT_MAX)}px` }),
+      h('div.vrows', { style: `transform:translateY(${Math.round(this.top - y + first * height)}px)` }, [...this.drawn.values()])),
+      footer?.(Math.round(y / height)),
+    ];
   }
 }

@@ -1,391 +1,169 @@
-// The frame around the screens: where one is, who one is, how the ensemble is, and what happens meanwhile.
-import { Refused, Silent, follow, get, hasToken, send, setToken } from './api.js';
-import { $, addressOf, ago, ask, copy, h, isNarrow, much, setClock, sign, svg, toast } from './dom.js';
-import { create, remove } from './change.js';
-import { ensembleScreen, levelSign, roleOf } from './ensemble.js';
-import { startFinder } from './find.js';
+// The frame around the screens: the address, the header, the notices and the keyboard.
+import { login, send } from './api.js';
+import { addressOf, ago, h, isNarrow, much, sign } from './dom.js';
+import { znode } from './edit.js';
+import { LEVELS, ensembleScreen, roleOf } from './ensemble.js';
+import { finder } from './find.js';
 import { metricsScreen } from './metrics.js';
-import { edit, leave, showNode } from './node.js';
-import { forgetRecipes, recipesScreen } from './recipes.js';
+import { actions } from './node.js';
+import { render } from './preact.js';
+import { recipesScreen } from './recipes.js';
 import { sessionsScreen } from './sessions.js';
-import { S, frame, fresh, hasQuorum, isCurrent, live, outdated, whyNot } from './state.js';
-import { focusTree, forgetTree, hearTree, refreshTree, treeScreen } from './tree.js';
+import {
+  LOG_IN, S, about, ask, attempt, copy, dialog, focus, go, hasQuorum, hasUnsavedText, isInSync, leave, logIn, loginFields, ownServer, problem, set, status,
+  submitLogin, submitter, toast, whyNot,
+} from './state.js';
+import { follow, redraw, reload, setToken, start } from './store.js';
+import { choose, treeScreen } from './tree.js';
 
-/** Before a server that was lost is asked again, ms. */
-const AGAIN = 2000;
-/** The status is asked for again once it is this old, ms. */
-const STATUS_REFRESH = 1500;
-/** A server that takes longer than this for its status counts as not responding, ms. */
-const STATUS_TIMEOUT = 4000;
+/** How long a toast is shown, in ms. */
+const TOAST_TIME = 3500;
 
 const SCREENS = {
-  ensemble: ['Ensemble', ensembleScreen, 'M3 5h14M3 10h14M3 15h14'], tree: ['Tree', treeScreen, 'M4 4h5M7 4v12M7 10h8M7 16h8'],
-  sessions: ['Sessions', sessionsScreen, 'M6 4v12M14 4v12M6 7h8M6 13h8'], recipes: ['Recipes', recipesScreen, 'M4 4h3v12H4zM10 4v12M14 4v12M17 4v12'],
-  metrics: ['Metrics', metricsScreen, 'M3 15l4-6 4 3 6-8'],
+  ensemble: { name: 'Ensemble', draw: ensembleScreen, icon: 'M3 5h14M3 10h14M3 15h14', isPublic: true },
+  tree: { name: 'Tree', draw: treeScreen, icon: 'M4 4h5M7 4v12M7 10h8M7 16h8' },
+  sessions: { name: 'Sessions', draw: sessionsScreen, icon: 'M6 4v12M14 4v12M6 7h8M6 13h8' },
+  recipes: { name: 'Recipes', draw: recipesScreen, icon: 'M4 4h3v12H4zM10 4v12M14 4v12M17 4v12' },
+  metrics: { name: 'Metrics', draw: metricsScreen, icon: 'M3 15l4-6 4 3 6-8', isPublic: true },
 };
+const hashOf = (screen) => (screen === 'tree' ? addressOf(S.path) : '#/' + screen);
 
-function tabs() {
-  $('tabs').replaceChildren(...Object.entries(SCREENS).map(([key, [text, , d]]) =>
-    h('a', { href: key === 'tree' ? addressOf(S.path) : '#/' + key, 'aria-current': S.screen === key ? 'page' : null },
-      svg('svg', { viewBox: '0 0 20 20', width: 20, height: 20, 'aria-hidden': 'true' }, svg('path', { d, css: 'fill:none;stroke:currentColor;stroke-width:1.8' })), text)));
+function badge() {
+  const { value, error, at, isLate } = status();
+  return value?.verdict.badge ?? (at || error || isLate ? 'unknown' : 'loading');
 }
 
-function pips() {
-  const voters = S.ensemble?.servers.filter((s) => s.votes) || [{}];
-  const kind = (s) => (!isCurrent() ? 'unknown' : !s.role ? roleOf(s) : s.in_step ? roleOf(s) : 'late');
-  $('pips').replaceChildren(...voters.map((s) => h('i.' + kind(s))));
-  $('pips').setAttribute('aria-label', isCurrent() ? S.ensemble.verdict.more : 'Status unknown');
+const toggleTheme = () => document.documentElement.classList.toggle('dark');
+
+function header() {
+  const { value, last } = status();
+  const pip = (server) => h('i.' + (!value ? 'unknown' : server.role && !server.in_step ? 'late' : roleOf(server)));
+  const tab = ([key, { name, icon }]) => h('a', { href: hashOf(key), 'aria-current': S.screen === key ? 'page' : null },
+    h('svg', { viewBox: '0 0 20 20', 'aria-hidden': true }, h('path', { d: icon })), name);
+  return h('header', { id: 'top' },
+    h('a', { id: 'home', href: '#/ensemble' },
+      h('span.pips', { role: 'img', 'aria-label': value?.verdict.more ?? 'Status unknown' }, (last?.servers.filter((server) => server.votes) ?? [{}]).map(pip)), h('span', { id: 'name' }, location.host)),
+    h('span', { id: 'verdict', role: 'status' }, sign(LEVELS[value?.verdict.level] ?? 'off', badge())),
+    h('nav', { id: 'tabs', 'aria-label': 'Pages' }, Object.entries(SCREENS).map(tab)),
+    h('span.grow'), finder(Object.entries(SCREENS).map(([key, { name }]) => [key, name])),
+    h('button', { id: 'who', title: 'Current user. Click to log in or out', onclick: () => (login.token ? leave(logOut) : logIn()) }, about()?.user || 'Log in'),
+    h('button.wide', { title: 'Toggle dark mode (d)', 'aria-label': 'Toggle dark mode', onclick: toggleTheme }, '◐'),
+    h('button.wide', { title: 'Keyboard shortcuts (?)', 'aria-label': 'Keyboard shortcuts', onclick: help }, '?'));
 }
 
 function notice() {
-  const n = $('notice');
-  const say = (cls, ...text) => {
-    n.hidden = false;
-    n.className = cls;
-    // Replacing an unchanged link would lose its focus, or a click on it.
-    if (n.textContent !== text.map((part) => part.textContent).join('')) n.replaceChildren(...text);
-  };
-  const why = whyNot();
-  const link = (text, onclick) => h('a', { href: '#', onclick: (event) => { event.preventDefault(); onclick(); } }, text);
-  if (S.lost) {
-    const last = S.heard ? `Its last response was at ${new Date(S.heard).toLocaleTimeString('en-GB')}. ` : '';
-    const others = (S.ensemble?.servers || []).filter((s) => s.console).map((s) => h('a', { href: `//${s.console}/console/` }, `Open s${s.sid}’s console`));
-    say('no', h('b', null, `${location.host} is not responding.`), h('span', null, last + 'Reconnecting automatically.'), ...others, h('button', { onclick: () => connect() }, 'Retry now'));
-  } else if (!hasQuorum() && S.screen !== 'ensemble') {
-    const since = outdated();
-    const what = since ? `Showing s${S.ensemble.own}’s data as of ${ago(since)}. Changes are not possible.` : 'This server cannot serve reads or writes. Set readonlymode.enabled=true to allow reads without a quorum.';
-    say('no', h('b', null, 'No quorum.'), h('span', null, S.screen === 'tree' ? what : 'Changes are not possible.'), h('a', { href: '#/ensemble' }, 'What to do'));
-  } else if (S.screen === 'tree' && why) {
-    if (why.startsWith('Log in')) say('', h('b', null, 'Read-only.'), h('span', null, 'You are not logged in, so znodes that require a login are hidden.'), link('Log in to make changes', logIn));
-    else say('', h('b', null, 'Read-only.'), h('span', null, why));
-  } else {
-    n.hidden = true;
+  const { value, error, last, at, isLate } = status();
+  const say = (look, title, text, ...more) => h('div' + look, { id: 'notice', role: 'status' }, h('b', title), h('span', text), more);
+  const others = last?.servers.filter((server) => server.console).map((server) => h('a', { href: `//${server.console}/console/` }, `Open s${server.sid}’s console`));
+  const loginButton = (text) => h('button.plain.link', { onclick: logIn }, text);
+  if (error || isLate) {
+    const why = error ? `${error.message}. ` : at ? `Its last response was at ${new Date(at).toLocaleTimeString('en-GB')}. ` : '';
+    return say('.no', `${location.host} is not responding.`, why + 'Reconnecting automatically.', others, h('button', { onclick: () => reload('ensemble', {}) }, 'Retry now'));
+  }
+  const expiry = S.hasExpired && say('', 'Your login has expired.', 'A restart of the server ends all logins.', loginButton('Log in again'));
+  if (!value || S.screen === 'ensemble') return expiry;
+  const { role, stays } = ownServer(value) ?? {};
+  const served = stays?.findLastIndex((stay) => ['leader', 'follower', 'observer', 'standalone'].includes(stay.role));
+  const shown = role === 'read-only' ? `Showing s${value.own}’s data as of ${ago(stays[served + 1]?.since)}.` : 'What this server shows may be outdated.';
+  if (!hasQuorum()) return say('.no', 'No quorum.', shown + ' Changes are not possible.', h('a', { href: '#/ensemble' }, 'What to do'));
+  if (!isInSync()) return say('.no', `s${value.own} is not in sync with the leader.`, shown, others);
+  if (expiry) return expiry;
+  const why = S.screen === 'tree' && whyNot();
+  return why && (why === LOG_IN ? say('', 'Read-only.', 'You are not logged in, so znodes that require a login are hidden.', loginButton(why)) : say('', 'Read-only.', why));
+}
+
+const loginForm = { then: submitLogin, error: '' };
+
+function screen() {
+  const { value, last } = status();
+  const reading = ownServer(value)?.reading;
+  const empty = (title, text = '') => h('div.empty', h('h1', title), h('p', text));
+  if (!last || !about()) return empty(`Connecting to ${location.host} …`);
+  if (reading && S.screen !== 'ensemble') return empty(`${location.host} is starting`, `Loading ${reading.file}: ${much(reading.read)}${reading.of ? ' of ' + much(reading.of) : ''}`);
+  if (!about().must_log_in || SCREENS[S.screen].isPublic) return SCREENS[S.screen].draw();
+  if (about().locked) return empty('The tree is not available here', about().locked);
+  return h('form.empty.login', { onsubmit: submitter(loginForm) }, h('h1', 'Log in to ' + location.host), loginFields(), problem(loginForm.error), h('button.main', 'Log in'));
+}
+
+function draw() {
+  render([
+    header(), notice(), h('main', { id: 'screen', key: S.screen, tabindex: -1 }, screen()), dialog(),
+    Date.now() - S.toast?.at < TOAST_TIME && h('div', { id: 'toast', role: 'status' }, S.toast.text),
+  ], /** @type {HTMLElement} */ (document.getElementById('app')));
+  // A hidden page asks for nothing, so its title cannot stay true.
+  const title = document.hidden ? location.host : `${badge()}: ${location.host}`;
+  if (document.title !== title) document.title = title;
+  follow(document.hidden || !about() ? null : S.screen === 'tree' && !about().must_log_in ? '/' : '');
+  // The arrow keys work without a click.
+  if (document.activeElement === document.body && !isNarrow() && getSelection()?.isCollapsed) {
+    /** @type {HTMLElement | null} */ (document.querySelector('#screen .vlist'))?.focus({ preventScroll: true });
   }
 }
 
-/** Whether the header shows a current status. */
-let showsCurrent = false;
-
-function header() {
-  showsCurrent = isCurrent();
-  const verdict = showsCurrent ? S.ensemble.verdict : null;
-  const badge = verdict?.badge || (S.ensemble || S.lost ? 'unknown' : 'loading');
-  pips();
-  $('name').textContent = location.host;
-  $('verdict').replaceChildren(sign(verdict ? levelSign(verdict.level) : 'off', badge));
-  // A hidden page asks for nothing, so its title cannot stay true.
-  document.title = document.hidden ? location.host : `${badge}: ${location.host}`;
-  $('who').textContent = S.about?.user || 'Log in';
-  notice();
-}
-
-/** This server, while it reads its data. */
-const reading = () => S.ensemble?.servers.find((s) => s.sid === S.ensemble.own)?.reading;
-
-function waiting() {
-  const r = reading();
-  return h('div.page.bones', { 'aria-busy': true }, h('h1', { css: 'font-size:21px' }, r ? `${location.host} is starting` : `Connecting to ${location.host} …`),
-    r && h('p.dim', null, `Loading ${r.file}: ${much(r.read)}${r.of ? ' of ' + much(r.of) : ''}`), [92, 70, 84, 60, 76].map((w) => h('i', { css: `width:${w}%` })));
-}
-
-/** The form of a login, and what it does. */
-function loginForm() {
-  const name = h('input', { autocomplete: 'username', autofocus: true, required: true, spellcheck: 'false' });
-  const word = h('input', { type: 'password', autocomplete: 'current-password' });
-  const body = [h('p.dim', null, 'Enter the credentials that a client would use for digest authentication. The znodes’ ACLs determine what you can see and change.'), h('label', null, 'User name', name), h('label', null, 'Password', word)];
-  const check = async () => {
-    try {
-      const said = await (await send('POST', 'login', {}, { body: JSON.stringify({ name: name.value, password: word.value }) })).json();
-      setToken(said.token);
-      toast(said.known ? `Logged in as ${said.name}` : `No ACL matches ${said.name} with this password, so you have no additional permissions`);
-    } catch (error) {
-      return error.message;
-    }
-    await newLogin();
-  };
-  return { body, check };
-}
-
-function logIn() {
-  const form = loginForm();
-  ask({ title: 'Log in to ' + location.host, yes: 'Log in', body: form.body, then: form.check });
-}
-
-/** Somebody else sees another tree. */
-async function newLogin() {
-  forgetTree();
-  forgetRecipes();
-  await connect();
-  render();
-}
-
-async function logOut() {
-  await send('DELETE', 'login').catch(() => {});
+/** Forgets the login and all that it has revealed, apart from a draft. */
+function endLogin() {
+  Object.assign(S, { dialog: null, find: null, view: {} });
   setToken(null);
+}
+
+function logOut() {
+  // The screen is cleared even if the server does not respond.
+  send('DELETE', 'login').catch(() => {});
+  endLogin();
   toast('Logged out');
-  newLogin();
-}
-
-function lockedScreen() {
-  if (S.about.locked) return h('div.empty', null, h('h1', null, 'The tree is not available here'), h('p', null, S.about.locked));
-  const form = loginForm();
-  const wrong = h('p', { role: 'alert' });
-  const submit = async (event) => {
-    event.preventDefault();
-    const bad = await form.check();
-    if (bad) wrong.replaceChildren(sign('no', ''), ' ' + bad);
-  };
-  return h('form.empty.login', { onsubmit: submit }, h('h1', null, 'Log in to ' + location.host), form.body, wrong, h('button.main', null, 'Log in'));
-}
-
-function render() {
-  live.length = 0;
-  tabs();
-  header();
-  const main = $('screen');
-  const top = main.scrollTop;
-  const locked = !!S.about?.must_log_in && S.screen !== 'ensemble' && S.screen !== 'metrics';
-  main.classList.toggle('stale', S.lost && S.screen !== 'ensemble');
-  main.replaceChildren(!S.ensemble || (reading() && S.screen !== 'ensemble') ? waiting() : locked ? lockedScreen() : SCREENS[S.screen][1]());
-  main.scrollTop = top;
-  // Arrows work at once, without a click.
-  if (!isNarrow() && !document.activeElement?.closest('#screen, #finder, dialog')) focus();
-}
-
-const focus = () => (S.screen === 'tree' ? focusTree() : /** @type {any} */ (document.querySelector('#screen .vlist'))?.focus({ preventScroll: true }));
-
-function go(hash) {
-  if (location.hash === hash) route();
-  else location.hash = hash;
 }
 
 function route() {
-  let parts;
+  let parts = [];
   try {
     parts = location.hash.replace(/^#\/?/, '').split('/').map(decodeURIComponent);
   } catch {
-    parts = ['ensemble'];
+    // A malformed address opens the first screen.
   }
-  const [screen, ...rest] = parts;
-  const path = '/' + rest.join('/');
+  const [name, ...rest] = parts;
   leave(() => {
-    S.screen = SCREENS[screen] ? screen : 'ensemble';
-    if (S.screen === 'tree') {
-      S.path = path;
-      if (rest.length) S.inside = true;
-    }
-    if (S.screen === 'sessions') S.sid = rest[0] || null;
+    const next = Object.hasOwn(SCREENS, name) ? name : 'ensemble';
+    // The new screen's list takes the focus.
+    if (next !== S.screen) /** @type {HTMLElement | null} */ (document.querySelector('#top :is(a, button):focus'))?.blur();
+    S.screen = next;
+    if (S.screen === 'tree') choose('/' + rest.filter(Boolean).join('/'));
+    if (S.screen === 'tree' && rest.length) S.inside = true;
+    if (S.screen === 'sessions') S.session = rest[0] || null;
     if (S.screen === 'ensemble') S.server = Number(rest[0]) || null;
-    render();
-    // Before it is known who one is, nothing can be followed.
-    if (S.about) listen();
   }, () => history.replaceState(null, '', addressOf(S.path)));
-}
-
-/** A request came to nothing. */
-function complain(error) {
-  if (error instanceof Silent) return lose();
-  if (error instanceof Refused && error.status === 401 && hasToken()) {
-    setToken(null);
-    newLogin();
-  }
-  toast(error.message);
-}
-
-/** Gives the server up until `connect` succeeds. What the old stream still delivers would be outdated. */
-function lose() {
-  if (S.lost) return;
-  S.lost = true;
-  stream?.abort();
-  clearTimeout(retry);
-  retry = setTimeout(connect, AGAIN);
-  main.classList.add('stale');
-  showStatus();
-}
-
-const main = $('screen');
-
-function hearEnsemble(ensemble) {
-  S.ensemble = ensemble;
-  S.heard = Date.now();
-  setClock(ensemble.at);
-  showStatus();
-}
-
-function showStatus() {
-  header();
-  if (S.screen === 'ensemble' || reading() || main.querySelector('.bones[aria-busy] > h1')) redraw();
-}
-
-/** When a button of the mouse went down: what is below it stays until it is released, or for this time. Scroll bars tell of no release. */
-let pressed = 0;
-const PRESS = 1000;
-let waits = false;
-addEventListener('pointerdown', () => { pressed = Date.now(); }, true);
-for (const end of ['pointerup', 'pointercancel']) {
-  addEventListener(end, () => {
-    pressed = 0;
-    // The click comes first.
-    if (waits) setTimeout(redraw);
-    waits = false;
-  }, true);
-}
-
-/** Only what is looked at is drawn again, and nothing that has the focus goes away. */
-function redraw() {
-  if (Date.now() - pressed < PRESS) {
-    waits = true;
-    return;
-  }
-  const id = document.activeElement?.id;
-  render();
-  if (id) document.getElementById(id)?.focus({ preventScroll: true });
-}
-
-/** The stream that is listened to, and below it what it is about. @type {AbortController | null} */
-let stream = null;
-/** @type {string | null} */
-let streamed = null;
-let retry = 0;
-
-/** Follows the ensemble, and on its screen the tree. A page that nobody looks at follows nothing. */
-async function listen(anew = false) {
-  const wanted = document.hidden || S.lost ? null : S.screen === 'tree' && !S.about?.must_log_in ? '/' : '';
-  if (wanted === streamed && !anew) return;
-  stream?.abort();
-  clearTimeout(retry);
-  streamed = wanted;
-  if (wanted === null) return;
-  const mine = (stream = new AbortController());
-  const hear = (event, data) => {
-    if (event === 'ensemble') hearEnsemble(data);
-    if (S.screen !== 'tree') return;
-    if (event === 'tree') hearTree(data.znodes);
-    // Changes made before the stream opened are not reported.
-    if (event === 'many' || event === 'open') refreshTree();
-  };
-  try {
-    await follow(wanted ? { path: wanted } : {}, hear, mine.signal);
-  } catch (error) {
-    if (mine.signal.aborted) return;
-    if (error instanceof Refused && error.status !== 503) complain(error);
-    retry = setTimeout(connect, error instanceof Refused ? AGAIN : 300);
-  }
-}
-
-/** Counts the calls of `connect`, so that a slow response from before a login cannot replace a newer one. */
-let connects = 0;
-
-/** Asks the server who it is and how all are, and listens again. */
-async function connect() {
-  clearTimeout(retry);
-  const mine = ++connects;
-  try {
-    const limit = AbortSignal.timeout(STATUS_TIMEOUT);
-    const [about, ensemble] = await Promise.all([get('about', {}, limit), get('ensemble', {}, limit)]);
-    if (mine !== connects) return;
-    const anew = S.lost || !S.about;
-    S.about = about;
-    S.lost = false;
-    hearEnsemble(ensemble);
-    if (anew) {
-      render();
-      refreshTree();
-    }
-    listen(true);
-  } catch (error) {
-    if (mine !== connects) return;
-    if (error instanceof Refused && error.status === 401) {
-      setToken(null);
-      toast(error.message);
-      retry = setTimeout(connect, 100);
-      return;
-    }
-    if (S.lost) retry = setTimeout(connect, AGAIN);
-    else lose();
-  }
 }
 
 function help() {
   const rows = [['/', 'find a path, value, session or server'], ['1 … 5', 'switch pages'], ['↑ ↓', 'move in a list'], ['→ ←', 'expand or collapse a znode'], ['Enter', 'open the selected item'],
     ['Esc', 'back, close, cancel'], ['e', 'edit the value'], ['n', 'create a child'], ['Delete', 'delete the znode (asks for confirmation)'], ['y', 'copy the path'], ['d', 'toggle dark mode'], ['?', 'show this help']];
-  const keys = (text) => text.split(' ').map((x) => (x === '…' ? ' … ' : h('kbd', { css: 'margin-right:3px' }, x)));
-  ask({ title: 'Keyboard shortcuts', yes: 'Close', then: () => null, body: h('table', null, rows.map(([key, text]) => h('tr', null, h('td', null, keys(key)), h('td', null, text)))) });
+  const keys = (text) => text.split(' ').map((key) => [key === '…' ? key : h('kbd', key), ' ']);
+  ask({ title: 'Keyboard shortcuts', body: () => h('table', rows.map(([key, text]) => h('tr', h('td', keys(key)), h('td', text)))) });
 }
 
-const theme = (dark) => document.documentElement.classList.toggle('dark', dark);
-
-function back() {
-  S.inside = false;
-  S.server = null;
-  S.sid = null;
-  render();
-  focus();
+function moveInTable(step) {
+  const rows = /** @type {HTMLElement[]} */ ([...document.querySelectorAll('#screen tr.click')]);
+  rows[Math.max(0, rows.findIndex((row) => row === document.activeElement) + step)]?.focus();
 }
 
-const writing = (act) => () => {
-  const why = whyNot();
-  if (!why) act();
-  else if (why.startsWith('Log in')) logIn();
-  else toast(why);
-};
-
-document.addEventListener('keydown', (event) => {
-  const target = /** @type {HTMLElement} */ (event.target);
-  if (target.matches('input, textarea, select') || document.querySelector('dialog[open]') || event.ctrlKey || event.metaKey || event.altKey) return;
-  const onTree = S.screen === 'tree' && !S.editing;
-  const keys = { '/': () => $('find').focus(), '?': help, d: () => $('theme').click(), Escape: back };
-  if (onTree) Object.assign(keys, { e: writing(edit), n: writing(create), y: () => copy(S.path) }, S.path === '/' ? {} : { Delete: writing(remove) });
-  const screen = Object.keys(SCREENS)[Number(event.key) - 1];
-  if (keys[event.key]) keys[event.key]();
-  else if (screen) go(screen === 'tree' ? addressOf(S.path) : '#/' + screen);
-  else if (['ArrowDown', 'ArrowUp'].includes(event.key) && ['ensemble', 'recipes'].includes(S.screen)) {
-    /** @type {HTMLElement[]} */
-    const rows = [...document.querySelectorAll('#screen tr.click')].map((row) => /** @type {HTMLElement} */ (row));
-    const i = rows.indexOf(/** @type {HTMLElement} */ (document.activeElement));
-    rows[Math.max(0, Math.min(rows.length - 1, i + (event.key === 'ArrowDown' ? 1 : -1)))]?.focus();
-  } else return;
+addEventListener('keydown', (event) => {
+  const isTyping = /** @type {HTMLElement} */ (event.target).matches('input, textarea, select');
+  if (isTyping || event.defaultPrevented || document.querySelector('dialog[open]') || event.ctrlKey || event.metaKey || event.altKey) return;
+  const keys = { '/': () => document.getElementById('find')?.focus(), '?': help, d: toggleTheme, Escape: () => set({ inside: false, server: null, session: null }).then(() => focus()) };
+  Object.keys(SCREENS).forEach((key, i) => { keys[i + 1] = () => go(hashOf(key)); });
+  if (['ensemble', 'recipes'].includes(S.screen)) Object.assign(keys, { ArrowDown: () => moveInTable(1), ArrowUp: () => moveInTable(-1) });
+  const info = S.screen === 'tree' && !S.draft && znode(S.path).value;
+  for (const { key, act, denial } of info ? actions(info) : []) keys[key] = () => attempt(act, denial);
+  if (info) keys.y = () => copy(S.path);
+  if (!keys[event.key]) return;
   event.preventDefault();
+  keys[event.key]();
 });
 
-let isLooking = false;
-
-/** Asks for the status. The stream alone is not enough, because it is also silent when the server hangs. */
-async function look() {
-  if (isLooking) return;
-  isLooking = true;
-  try {
-    hearEnsemble(await get('ensemble', {}, AbortSignal.timeout(STATUS_TIMEOUT)));
-  } catch (error) {
-    if (error instanceof Refused && error.status === 401) connect();
-    else lose();
-  } finally {
-    isLooking = false;
-  }
-}
-
-Object.assign(frame, { render, redraw, go, focus, complain, logIn, tabs, look, refresh: () => showNode(true) });
-$('theme').addEventListener('click', () => theme(!document.documentElement.classList.contains('dark')));
-$('help').addEventListener('click', help);
-$('who').addEventListener('click', () => (hasToken() ? logOut() : logIn()));
-startFinder(Object.entries(SCREENS).map(([key, [text]]) => [key, String(text)]));
-if (isNarrow()) $('find').placeholder = 'Find';
-theme(matchMedia('(prefers-color-scheme: dark)').matches);
+addEventListener('beforeunload', (event) => {
+  if (hasUnsavedText() || /** @type {HTMLTextAreaElement | null} */ (document.querySelector('dialog textarea'))?.value) event.preventDefault();
+});
 addEventListener('hashchange', route);
-document.addEventListener('visibilitychange', () => {
-  showStatus();
-  if (document.hidden) listen();
-  else connect();
-});
-setInterval(() => {
-  if (document.hidden) return;
-  if (showsCurrent !== isCurrent()) showStatus();
-  live.forEach((update) => update());
-  for (const [el, update] of fresh) {
-    if (el.isConnected) update();
-    else fresh.delete(el);
-  }
-  if (S.ensemble && !S.lost && Date.now() - S.heard > STATUS_REFRESH) look();
-}, 1000);
+addEventListener('resize', redraw);
+if (matchMedia('(prefers-color-scheme: dark)').matches) toggleTheme();
+start({ draw, expire: () => { S.hasExpired = true; endLogin(); } });
 route();
-connect();

@@ -1,41 +1,31 @@
-// What happened at 14:32? One time for all plots: pointing at one reads all.
+// Charts of the last hour. They share one time axis, so that pointing at one reads all.
 import { get } from './api.js';
-import { HOUR, h, now, num, svg, took } from './dom.js';
+import { HOUR, h, now, num, pick, took } from './dom.js';
 import { lane } from './ensemble.js';
-import { S, live } from './state.js';
+import { set, status, whenKnown } from './state.js';
+import { know } from './store.js';
 
-/** Asked for again so often, ms. */
+/** The time between two points, in ms. */
 const PACE = 10000;
-/** Points that are asked for again: the newest ones. */
+/** The number of newest points that a later request asks for. */
 const NEWEST = 12;
-/** Points of each server that tells them, oldest first. @type {Map<number, any[]>} */
-const known = new Map();
-let step = PACE;
-/** The server that is looked at; 0: all. */
-let chosen = 0;
-let failed = '';
+/** The server that is shown, or 0 for all, and the index of the point under the cursor. @type {{server: number, pointed: number | null}} */
+const view = { server: 0, pointed: null };
 
-/** Adds what is new. A server's clock may be off by a little, so a point counts as new when it is half a step later. */
-function add(sid, points) {
-  const all = known.get(sid) || [];
-  const last = all.at(-1)?.at ?? 0;
-  all.push(...points.filter((point) => point.at > last + step / 2));
-  while (all.length && all[0].at < all[all.length - 1].at - HOUR) all.shift();
-  known.set(sid, all);
-}
-
-async function load() {
-  const said = await get('hour', { last: known.size ? NEWEST : undefined });
-  step = said.step;
-  const others = said.others || [];
-  // Who was away for longer comes back as a whole.
-  const late = [...known.values()].some((all) => all.length && all[all.length - 1].at < now() - (NEWEST - 2) * step);
-  if (known.size && (late || others.some((other) => !known.has(other.server)))) {
-    known.clear();
-    return load();
+/** Returns the points of each server, oldest first: those of the `last` response, and the new ones. */
+async function load(_, signal, last) {
+  const { step, points, others } = await get('hour', { last: last && NEWEST }, signal);
+  const reports = [{ server: status().last.own, points }, ...(others ?? [])];
+  const newest = (server) => last?.known.get(server)?.at(-1)?.at ?? 0;
+  // A server that is new, or was away for long, has a gap to fill.
+  if (last && reports.some((report) => report.points.length === NEWEST && report.points[0].at > newest(report.server) + step)) return load(_, signal, undefined);
+  const known = new Map(last?.known);
+  for (const { server, points } of reports) {
+    // Clocks differ a little, so a point counts as new when it is half a step later.
+    const all = [...known.get(server) ?? [], ...points.filter((point) => point.at > newest(server) + step / 2)];
+    known.set(server, all.filter((point) => point.at >= all.at(-1).at - HOUR));
   }
-  add(S.ensemble.own, said.points);
-  others.forEach((other) => add(other.server, other.points));
+  return { step, known };
 }
 
 const nice = (top) => {
@@ -46,9 +36,9 @@ const most = (values) => values.reduce((a, b) => (b === null || b === undefined 
 const sum = (values) => values.reduce((a, b) => (b === null || b === undefined ? a : (a ?? 0) + b), null);
 
 /** Times of the last hour in which nobody led. */
-function leaderless() {
+function leaderless(e) {
   const begin = now() - HOUR;
-  const stays = S.ensemble.servers.flatMap((s) => s.stays.map((stay, i) => ({ from: stay.since, to: s.stays[i + 1]?.since ?? now(), leads: ['leader', 'standalone'].includes(stay.role) })));
+  const stays = e.servers.flatMap((s) => s.stays.map((stay, i) => ({ from: stay.since, to: s.stays[i + 1]?.since ?? now(), leads: ['leader', 'standalone'].includes(stay.role) })));
   const led = stays.filter((stay) => stay.leads).sort((a, b) => a.from - b.from);
   const gaps = [];
   let end = Math.max(begin, Math.min(...stays.map((stay) => stay.from)));
@@ -59,7 +49,7 @@ function leaderless() {
   return gaps;
 }
 
-function draw() {
+function charts(e, { step, known }, chosen) {
   const end = Math.max(...[...known.values()].map((points) => points.at(-1)?.at ?? 0));
   // The charts cover the time for which there are points.
   const first = Math.min(...[...known.values()].map((points) => points[0]?.at ?? end));
@@ -75,22 +65,11 @@ function draw() {
     return [sid, row];
   }));
   const of = (key, join) => Array.from({ length: count }, (_, i) => join(sids.map((sid) => slots.get(sid)?.[i]?.[key])));
-  const reads = [];
-  const cursors = [];
-  const clock = h('span.dim');
-  const gaps = leaderless();
-  let pointed = null;
-
-  function point(i) {
-    pointed = i;
-    reads.forEach((read) => read(i ?? count - 1));
-    for (const cursor of cursors) {
-      cursor.hidden = i === null;
-      cursor.style.left = ((i ?? 0) / (count - 1)) * 100 + '%';
-    }
-    const at = end - (count - 1 - (i ?? 0)) * step;
-    clock.textContent = i === null ? 'now' : `${time(at)}, ${took(Math.max(0, now() - at))} ago`;
-  }
+  const gaps = leaderless(e);
+  const pointed = Math.min(view.pointed ?? count, count - 1);
+  const cursor = () => view.pointed !== null && h('span.cursor', { style: `left:${(pointed / (count - 1)) * 100}%` });
+  const point = (x) => set({ pointed: Math.max(0, Math.min(count - 1, Math.round(x))) }, view);
+  const pointedAt = begin + pointed * step;
 
   /** `lines`: names, colours and values. One without a name is drawn and not read; `read` is read in place of the values. */
   function plot(title, unit, lines, log = false) {
@@ -111,42 +90,33 @@ function draw() {
       });
       return text;
     };
-    const cursor = h('span.cursor', { hidden: true });
-    cursors.push(cursor);
-    const area = h('div.area', { tabindex: 0, role: 'img', 'aria-label': `${title}, last ${took(end - begin)}` },
-      svg('svg', { viewBox: `0 0 ${count - 1} 100`, preserveAspectRatio: 'none' },
-        gaps.map(([from, to]) => svg('rect', { x: (from - begin) / step, width: Math.max(count / 360, (to - from) / step), y: 0, height: 100 })),
-        marks.map((m) => svg('path', { class: 'grid', d: `M0 ${y(m)}H${count}` })),
-        lines.map(({ colour, values }) => svg('path', { css: `stroke:var(--${colour})`, d: path(values) }))),
-      marks.map((m) => h('small', { css: `top:${y(m)}%` }, num(m))), cursor);
-    const named = lines.filter((line) => line.name);
-    const legend = named.map(({ name, colour, values, read = values }) => {
-      const value = h('b');
-      reads.push((i) => { value.textContent = num(read[i]); });
-      return h('span', null, h('i', { css: `background:var(--${colour})` }), name, ' ', value);
-    });
-    const to = (x) => point(Math.max(0, Math.min(count - 1, Math.round(x))));
-    area.addEventListener('pointermove', (event) => to((event.offsetX / area.clientWidth) * (count - 1)));
-    area.addEventListener('pointerleave', () => point(null));
-    area.addEventListener('keydown', (event) => {
+    const onkeydown = (event) => {
       const by = { ArrowLeft: -1, ArrowRight: 1 }[event.key];
       if (!by) return;
       event.preventDefault();
-      event.stopPropagation();
-      to((pointed ?? count - 1) + by * (event.shiftKey ? 10 : 1));
-    });
+      point(pointed + by * (event.shiftKey ? 10 : 1));
+    };
+    const onpointermove = ({ clientX, currentTarget: box }) => point(((clientX - box.getBoundingClientRect().left) / box.clientWidth) * (count - 1));
+    const area = h('div.area', { tabindex: 0, role: 'img', 'aria-label': `${title}, last ${took(end - begin)}`, onkeydown, onpointermove, onpointerleave: () => set({ pointed: null }, view) },
+      h('svg', { viewBox: `0 0 ${count - 1} 100`, preserveAspectRatio: 'none' },
+        gaps.map(([from, to]) => h('rect', { x: (from - begin) / step, width: Math.max(count / 360, (to - from) / step), y: 0, height: 100 })),
+        marks.map((m) => h('path.grid', { d: `M0 ${y(m)}H${count}` })),
+        lines.map(({ colour, values }) => h('path', { style: `stroke:var(--${colour})`, d: path(values) }))),
+      marks.map((m) => h('small', { style: `top:${y(m)}%` }, num(m))), cursor());
+    const named = lines.filter((line) => line.name);
+    const legend = named.map(({ name, colour, values, read = values }) => h('span', h('i', { style: `background:var(--${colour})` }), name, ' ', h('b', num(read[pointed]))));
     // The name of each line stands at its end, so that nobody needs to tell colours apart.
     let low = -9;
     const names = (named.length > 1 ? named : []).map(({ name, values }) => [y(values.findLast((value) => value !== null) ?? 0) * 1.64, name]).sort((a, b) => a[0] - b[0]).map(([at, name], i, all) => {
       low = Math.min(Math.max(at, low + 12), 164 - 12 * (all.length - 1 - i));
-      return h('small', { css: `top:${low}px` }, name.replace(/^the |,.*/g, ''));
+      return h('small', { style: `top:${low}px` }, name.replace(/^the |,.*/g, ''));
     });
-    return h('section.plot', null, h('header', null, h('b', null, title, h('span', null, ' ' + unit)), legend), h('div.drawn', null, area, h('div.names', null, names)));
+    return h('section.plot', h('header', h('b', title, h('span', ' ' + unit)), legend), h('div.drawn', area, h('div.names', names)));
   }
 
   /** One line for each server. The one that a finding is about has a name and a colour; otherwise the slowest is read. */
   function fsyncs() {
-    const odd = S.ensemble.findings.flatMap((f) => f.shown_by).find(([sid, name]) => name === 'fsync_ms' && slots.has(sid))?.[0];
+    const odd = e.findings.flatMap((f) => f.shown_by).find(([sid, name]) => name === 'fsync_ms' && slots.has(sid))?.[0];
     const values = (sid) => (slots.get(sid) || []).map((slot) => slot?.fsync ?? null);
     if (sids.length === 1) return [{ name: 'fsync', colour: 'p3', values: values(sids[0]) }];
     const others = sids.filter((sid) => sid !== odd);
@@ -156,57 +126,31 @@ function draw() {
     return odd ? [...grey, { name: 's' + odd, colour: 'fault', values: values(odd) }] : grey;
   }
 
-  const laneCursor = h('span.cursor', { hidden: true });
-  cursors.push(laneCursor);
   const whose = chosen ? `, on s${chosen}` : sids.length > 1 ? ', on all servers' : '';
   const worst = !chosen && sids.length > 1 ? 'ms, slowest server' : 'ms';
-  const box = h('div.plots', null,
-    h('section.plot.all', null, h('header', null, h('b', null, 'Role history'), clock),
-      h('div', { css: 'position:relative' }, h('ul', null, S.ensemble.servers.map((s) => h('li', null, h('b', null, 's' + s.sid), lane(s, begin, end)))),
-        h('div', { css: 'position:absolute;inset:0 0 0 30px;pointer-events:none' }, laneCursor)),
-      h('div.times', null, [0, 1, 2, 3, 4].map((i) => h('span', null, time(begin + (i * (end - begin)) / 4))))),
+  return h('div.plots',
+    h('section.plot.all', h('header', h('b', 'Role history'), h('span.dim', `${time(pointedAt)}, ${took(Math.max(0, now() - pointedAt))} ago`)),
+      h('div', { style: 'position:relative' }, h('ul', e.servers.map((s) => h('li', h('b', 's' + s.sid), lane(e, s, begin, end)))),
+        h('div', { style: 'position:absolute;inset:0 0 0 30px;pointer-events:none' }, cursor())),
+      h('div.times', [0, 1, 2, 3, 4].map((i) => h('span', time(begin + (i * (end - begin)) / 4))))),
     plot('Requests', 'per second' + whose, [{ name: 'reads', colour: 'p1', values: of('reads', sum) }, { name: 'writes', colour: 'p4', values: of('writes', sum) }]),
     plot('Latency', worst, [['p50', 'p50', 'p0'], ['p99', 'p99', 'p1'], ['p99.9', 'p999', 'p2']].map(([name, key, colour]) => ({ name, colour, values: of(key, most) })), true),
     plot('fsync', 'ms, 99th percentile', fsyncs()),
     plot('Outstanding', 'requests awaiting a response' + whose, [{ name: 'requests', colour: 'p3', values: of('outstanding', sum) }]));
-  point(null);
-  return box;
-}
-
-function picks(again) {
-  const servers = S.ensemble.servers;
-  if (servers.length < 2) return null;
-  const one = (sid, text) => h('button', { 'aria-pressed': chosen === sid, disabled: sid > 0 && !known.get(sid)?.length, title: sid && !known.get(sid)?.length ? 'No metrics are available from this server' : null, onclick: () => { chosen = sid; again(); } }, text);
-  return h('div.bar', { css: 'padding:0 0 10px' }, h('span.pick', { role: 'group', 'aria-label': 'Server' }, one(0, 'All servers'), servers.map((s) => one(s.sid, 's' + s.sid))));
 }
 
 export function metricsScreen() {
-  const box = h('div.page');
-  const show = () => {
-    if (!known.get(chosen)) chosen = 0;
-    const some = [...known.values()].some((points) => points.length);
-    const silent = S.ensemble.servers.filter((s) => !known.get(s.sid)?.length).map((s) => 's' + s.sid).join(', ');
-    const empty = () => h('div.empty', null, h('h1', null, failed || (known.size ? 'No metrics yet' : 'Loading …')), h('p', null, 'Each server keeps the last hour in memory, with one data point every 10 seconds. The first appears within 20 seconds.'));
-    box.replaceChildren(...[some && picks(show), some ? draw() : empty(),
-      h('p.dim.small', { css: 'margin-top:14px' }, 'Up to the last hour, with one data point every 10 seconds. Use the Prometheus metrics for a longer history. Yellow marks periods without a leader.', some && silent ? ` No data from ${silent}.` : '')].filter(Boolean));
-  };
-  const refresh = async () => {
-    try {
-      await load();
-      failed = '';
-    } catch (error) {
-      if (!known.size) failed = error.message;
+  const hour = know('hour', {}, { pace: PACE, load });
+  return h('div.page', whenKnown(status(), (e) => whenKnown(hour, (history) => {
+    const isSilent = (sid) => !history.known.get(sid)?.length;
+    const silent = e.servers.filter(({ sid }) => isSilent(sid));
+    if (silent.length === e.servers.length) {
+      return h('div.empty', h('h1', 'No metrics yet'), h('p', 'Each server keeps the last hour in memory, with one data point every 10 seconds. The first appears within 20 seconds.'));
     }
-    // Whoever reads a plot goes on reading it.
-    if (!box.querySelector('.area:hover') && !document.activeElement?.closest('.area')) show();
-  };
-  show();
-  refresh();
-  let asked = Date.now();
-  live.push(() => {
-    if (Date.now() - asked < PACE) return;
-    asked = Date.now();
-    refresh();
-  });
-  return box;
+    const chosen = isSilent(view.server) ? 0 : view.server;
+    const servers = [[0, 'All servers'], ...e.servers.map(({ sid }) => [sid, 's' + sid, isSilent(sid) && 'No metrics are available from this server'])];
+    return [e.servers.length > 1 && h('div.bar.flush', pick('Server', servers, chosen, (server) => set({ server }, view))), charts(e, history, chosen),
+      h('p.dim.small.request', 'Up to the last hour, with one data point every 10 seconds. Use the Prometheus metrics for a longer history. Yellow marks periods without a leader.',
+        silent.length > 0 && ` No data from ${silent.map(({ sid }) => 's' + sid).join(', ')}.`)];
+  })));
 }

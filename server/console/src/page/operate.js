@@ -1,59 +1,47 @@
-// What is done with the ensemble and not with a znode. Each asks first.
+// The admin actions. Each asks first.
 import { send } from './api.js';
-import { ask, h, much, plural, toast, took } from './dom.js';
-import { S, frame } from './state.js';
+import { h, much, pathList, plural, took } from './dom.js';
+import { ask, status, toast, whenKnown } from './state.js';
+import { know } from './store.js';
 
-/** The server may take longer for these than for an answer, ms. */
-const LONG = 130000;
-const post = async (name, params) => (await send('POST', name, params, { signal: AbortSignal.timeout(LONG) })).json();
+/** How long a leader transfer or a snapshot may take, in ms. */
+const TIMEOUT = 130000;
+const post = async (name, params) => (await send('POST', name, params, { signal: AbortSignal.timeout(TIMEOUT) })).json();
 
-/** Another leader, without an election. `to`: this server, or one that is chosen. */
+/** Transfers leadership to the server `to`, or to one that the user chooses. */
 export function handOver(to) {
-  const able = S.ensemble.servers.filter((s) => s.votes && s.in_step && s.role !== 'leader');
-  if (!able.length) return toast('Cannot transfer leadership: no other voter is in sync');
-  const choice = h('select', { 'aria-label': 'New leader' }, able.map((s) => h('option', { value: s.sid, selected: s.sid === to?.sid }, `s${s.sid}`)));
-  const leader = S.ensemble.servers.find((s) => s.role === 'leader');
-  const body = [h('p', null, leader ? `s${leader.sid} is the current leader. ` : '', 'Clients keep their sessions, and writes pause briefly.'), h('label', null, 'New leader ', choice)];
-  ask({ title: 'Transfer leadership?', yes: 'Transfer', body, then: async () => {
-    try {
-      const said = await post('lead', { server: choice.value });
-      toast(`s${said.leader} is now the leader (took ${took(said.took_ms)})`);
-    } catch (error) {
-      return error.message;
-    }
-    frame.look();
+  const body = () => whenKnown(status(), ({ servers }) => {
+    const able = servers.filter((server) => server.votes && server.in_step && server.role !== 'leader');
+    const leader = servers.find((server) => server.role === 'leader');
+    const option = ({ sid }) => h('option', { key: sid, value: sid, defaultSelected: sid === to }, `s${sid}`);
+    return [h('p', leader && `s${leader.sid} is the current leader. `, 'Clients keep their sessions, and writes pause briefly.'),
+      able.length > 0 && h('label', 'New leader ', h('select', { name: 'server' }, able.map(option)))];
+  });
+  ask({ title: 'Transfer leadership?', yes: 'Transfer', body, then: async ({ server }) => {
+    if (!server) return 'No other voter is known to be in sync.';
+    const done = await post('lead', { server: server.value });
+    toast(`s${done.leader} is now the leader (took ${took(done.took_ms)})`);
   } });
 }
 
-/** A server writes its tree to its disk. */
-export function takeSnapshot(server) {
-  const body = h('p', null, 'The server writes its whole tree to disk while it continues to serve clients. Old snapshots and logs remain until autopurge deletes them.');
-  ask({ title: `Take a snapshot of s${server.sid}?`, yes: 'Take snapshot', body, then: async () => {
-    try {
-      const said = await post('snapshot', { server: server.sid });
-      toast(`s${server.sid} wrote a snapshot${said.bytes === null ? '' : ', ' + much(said.bytes)}`);
-    } catch (error) {
-      return error.message;
-    }
-    frame.look();
+export function takeSnapshot(sid) {
+  const body = () => h('p', 'The server writes its whole tree to disk while it continues to serve clients. Old snapshots and logs remain until autopurge deletes them.');
+  ask({ title: `Take a snapshot of s${sid}?`, yes: 'Take snapshot', body, then: async () => {
+    const { bytes } = await post('snapshot', { server: sid });
+    toast(`s${sid} wrote a snapshot${bytes === null ? '' : ', ' + much(bytes)}`);
   } });
 }
 
-/** Ends a session. `then`: when it is over. */
-export function closeSession(session, then) {
-  const here = session.connection;
-  const body = [
-    h('p', null, here ? `The client at ${here.remote} will see its session expire. Most clients then open a new session.` : 'The session has no known connection. Its client will see that it has expired when it reconnects.'),
-    session.owned ? h('p', null, 'This deletes ', h('b', null, plural(session.owned, 'ephemeral znode')), ':', session.paths.slice(0, 12).map((path) => h('code', { css: 'display:block;overflow-wrap:anywhere' }, h('bdi', null, path))),
-      session.owned > Math.min(12, session.paths.length) && '…') : h('p.dim', null, 'The session has no ephemeral znodes.'),
-  ];
-  ask({ title: `Close session ${session.id}?`, danger: true, yes: 'Close session', body, then: async () => {
-    try {
-      await send('DELETE', 'sessions', { id: session.id });
-    } catch (error) {
-      return error.message;
-    }
+/** Closes a session, and then calls `done`. */
+export function closeSession(id, done) {
+  const body = () => whenKnown(know('sessions', { id }), ({ connection, owned, paths }) => [
+    h('p', connection ? `The client at ${connection.remote} will see its session expire. Most clients then open a new session.`
+      : 'The session has no known connection. Its client will see that it has expired when it reconnects.'),
+    owned ? [h('p', 'This deletes ', h('b', plural(owned, 'ephemeral znode')), ':'), pathList(paths, owned)] : h('p.dim', 'The session has no ephemeral znodes.'),
+  ]);
+  ask({ title: `Close session ${id}?`, danger: true, yes: 'Close session', body, then: async () => {
+    await send('DELETE', 'sessions', { id });
     toast('Session closed');
-    then();
+    done();
   } });
 }

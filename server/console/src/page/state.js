@@ -1,80 +1,163 @@
-// What the page knows, and who may do what with it.
-import { h, toast } from './dom.js';
+// What the user has chosen and typed, the dialog and the toast, and what the user may do now.
+import { get, send } from './api.js';
+import { h, setClock, sign } from './dom.js';
+import { know, outdate, redraw, setToken } from './store.js';
 
-/** @type {any} */
+/** The state of the controls. Facts about the server belong in the store. @type {any} */
 export const S = {
-  /** What the server says of itself and of this login. */
-  about: null,
-  /** How the ensemble is, as last heard. */
-  ensemble: null,
-  /** When that was heard. */
-  heard: 0,
-  /** Whether the server does not answer. */
-  lost: false,
   screen: 'ensemble',
   /** The chosen znode, server, session and recipe. */
   path: '/',
   server: null,
-  sid: null,
+  session: null,
   recipe: null,
+  /** The expanded znodes. */
+  open: new Set(),
   /** On a phone: the znode is shown in place of the tree. */
   inside: false,
-  /** What is being edited: {path, from, text, version, theirs, gone, packed}. */
-  editing: null,
+  /** How the chosen znode is shown. */
+  view: {},
+  /** The value that is being edited; see edit.js. */
+  draft: null,
+  dialog: null,
+  toast: null,
+  find: null,
+  hasExpired: false,
 };
 
-/** What the frame does, for the screens. @type {any} */
-export const frame = {};
-
-/** What is brought up to date every second, on the screen that is shown. @type {(() => void)[]} */
-export const live = [];
-/** The same for one element, for as long as it is in the page. @type {Map<any, () => void>} */
-export const fresh = new Map();
-
-/** A status that is older than this is shown as unknown, in ms. */
-const STATUS_AGE_MAX = 5000;
-/** Whether the status may be shown as the present one. */
-export const isCurrent = () => !S.lost && Date.now() - S.heard < STATUS_AGE_MAX;
-
-export const hasQuorum = () => S.ensemble?.verdict.level !== 'bad';
-export const isFirst = () => S.ensemble && S.ensemble.servers.length === 1 && S.ensemble.znodes !== null && S.ensemble.znodes <= 4;
-
-/** Since when this server hears of no changes any more, and shows its tree all the same; `null`: it does hear. */
-export function outdated() {
-  const own = S.ensemble?.servers.find((s) => s.sid === S.ensemble.own);
-  const last = own?.stays.findLastIndex((stay) => ['leader', 'follower', 'observer', 'standalone'].includes(stay.role));
-  return own?.role === 'read-only' ? own.stays[last + 1]?.since ?? null : null;
+/** Changes the state, or the part `of` it, and draws the page. */
+export function set(changes, of = S) {
+  Object.assign(of, changes);
+  return redraw();
 }
 
-/** Why nothing can be changed now; `null`: it can. */
+export function go(hash) {
+  if (location.hash === hash) dispatchEvent(new Event('hashchange'));
+  else location.hash = hash;
+}
+
+/** Moves the focus once the page has been drawn. */
+export async function focus(selector = '#screen .vlist') {
+  await redraw();
+  /** @type {HTMLElement | null} */ (document.querySelector(selector))?.focus({ preventScroll: true });
+}
+
+export const toast = (text) => void set({ toast: { text, at: Date.now() } });
+
+export function copy(text) {
+  if (navigator.clipboard) navigator.clipboard.writeText(text).then(() => toast('Copied ' + text), () => toast('Cannot copy: the browser denied access to the clipboard'));
+  else toast('Cannot copy: the browser allows clipboard access only over HTTPS or on localhost');
+}
+
+/**
+ * Opens a dialog. `then` gets the form's fields by name, and keeps the dialog open by throwing or by returning a message.
+ * Without `then`, the dialog can only be closed.
+ * @param {{title: string, body: () => any, yes?: string, danger?: boolean, look?: string, then?: (fields: any) => any, no?: () => void}} dialog
+ */
+export const ask = (dialog) => void set({ dialog: { ...dialog, id: Symbol() } });
+
+export const problem = (text) => text && h('p', { role: 'alert' }, sign('no', ''), ' ' + text);
+
+/** Returns the handler of a form that runs `owner.then`, and then `done` if that succeeded. */
+export const submitter = (owner, done = () => {}) => async (event) => {
+  event.preventDefault();
+  if (owner.isBusy) return;
+  set({ isBusy: true }, owner);
+  const error = await (async () => owner.then(event.target.elements))().catch((error) => error.message);
+  set({ isBusy: false, error }, owner);
+  if (!error) done();
+  outdate();
+};
+
+export function dialog() {
+  const d = S.dialog;
+  const close = () => S.dialog === d && set({ dialog: null });
+  const cancel = () => { d.no?.(); close(); };
+  const ref = (/** @type {HTMLDialogElement | null} */ box) => {
+    if (!d) box?.close();
+    else if (box && !d.isShown) box.showModal();
+    if (d && box) d.isShown = true;
+  };
+  // The event of one dialog may arrive when the next one is open.
+  const onclose = (event) => { if (d && !event.target.open) cancel(); };
+  return h('dialog', { ref, onclose, class: d?.look }, d && h('form', { key: d.id, onsubmit: submitter(d, close) }, h('h1', d.title), h('div.fields', d.body()), problem(d.error),
+    h('div.ends', h('button', { type: 'button', onclick: cancel }, d.then ? 'Cancel' : 'Close'), d.then && h('button.' + (d.danger ? 'danger' : 'main'), { disabled: !!d.isBusy }, d.yes))));
+}
+
+/** Draws a value of the store, or says why there is none. @param {ReturnType<typeof know>} known @param {(value: any) => any} draw */
+export function whenKnown({ value, error, at, isLate }, draw) {
+  if (value) return draw(value);
+  if (error) return h('p.missing', { role: 'status' }, sign('off', error.message));
+  if (!isLate) return h('p.missing.dim', { 'aria-busy': true }, 'Loading …');
+  return h('p.missing', { role: 'status' }, sign('hold', 'Unknown'), h('span.dim', at ? ` No response since ${new Date(at).toLocaleTimeString('en-GB')}.` : ' No response yet.'));
+}
+
+async function loadStatus(_, signal) {
+  const value = await get('ensemble', {}, signal);
+  setClock(value.at);
+  return value;
+}
+
+export const status = () => know('ensemble', {}, { load: loadStatus });
+/** The server's settings and the login's permissions, which change only with a restart or another login. */
+export const about = () => know('about', {}, { pace: 5000 }).last;
+export const ownServer = (ensemble) => ensemble?.servers.find((server) => server.sid === ensemble.own);
+export const hasQuorum = () => status().value?.verdict.level !== 'bad';
+/** Whether this server is known to receive every change to the tree. */
+export const isInSync = () => !!ownServer(status().value)?.in_step && hasQuorum();
+
+export const LOG_IN = 'Log in to make changes';
+
+/** Why nothing can be changed now, or `null`. */
 export function whyNot() {
-  if (S.lost) return 'This server is not responding';
+  if (!status().value) return 'The state of the ensemble is unknown';
   if (!hasQuorum()) return 'No quorum: the ensemble cannot accept writes';
-  if (S.about?.writes === 'nobody') return 'Changes are disabled in this console (quorate.console.writes=nobody)';
-  return S.about?.writes === 'login' && !S.about.user ? 'Log in to make changes' : null;
+  if (about()?.writes === 'nobody') return 'Changes are disabled in this console (quorate.console.writes=nobody)';
+  return about()?.writes === 'login' && !about().user ? LOG_IN : null;
 }
 
-/** A button that says why it is off. `may`: whether the access lists allow it, and `not` what it says if they do not. */
-export function writeButton(text, onclick, { cls = '', may = true, not = 'The ACL does not grant you this permission' } = {}) {
-  const reason = () => whyNot() || (may ? null : not);
-  const click = (event) => {
-    event.stopPropagation();
-    // Asked again: meanwhile the quorum may have gone, or come.
-    const why = reason();
-    if (!why) onclick();
-    else if (why.startsWith('Log in')) frame.logIn();
-    else toast(why);
-  };
-  const button = h('button' + cls, { type: 'button', onclick: click }, text);
-  const say = () => {
-    button.setAttribute('aria-disabled', String(!!reason()));
-    button.title = reason() || '';
-  };
-  say();
-  fresh.set(button, say);
-  return button;
+/** Runs `act` if changes are possible and `denial` is empty, and otherwise says why not. */
+export function attempt(act, denial = '') {
+  const why = whyNot() || denial;
+  if (!why) act();
+  else if (why === LOG_IN) logIn();
+  else toast(why);
 }
 
-/** One for what concerns the ensemble and no znode. */
-export const operateButton = (text, onclick, cls = '') =>
-  writeButton(text, onclick, { cls, may: !!S.about?.operates, not: 'Requires an administrator: the super user, or an identity in quorate.administrator' });
+export const unless = (isAllowed) => (isAllowed ? '' : 'The ACL does not grant you this permission');
+
+/** A button that says why it is off. */
+export function writeButton(text, act, denial = '', look = '') {
+  const why = whyNot() || denial;
+  return h('button' + look, { type: 'button', 'aria-disabled': !!why, title: why || null, onclick: () => attempt(act, denial) }, text);
+}
+
+export const ADMINISTRATOR = 'Requires an administrator: the super user, or an identity in quorate.administrator';
+export const operateButton = (text, act, look = '') => writeButton(text, act, about()?.operates ? '' : ADMINISTRATOR, look);
+
+export const loginFields = () => [
+  h('p.dim', 'Enter the credentials that a client would use for digest authentication. The znodes’ ACLs determine what you can see and change.'),
+  h('label', 'User name', h('input', { name: 'user', autocomplete: 'username', autofocus: true, required: true, spellcheck: false })),
+  h('label', 'Password', h('input', { name: 'password', type: 'password', autocomplete: 'current-password' })),
+];
+
+export async function submitLogin({ user, password }) {
+  const { token, name, known } = await (await send('POST', 'login', {}, { body: JSON.stringify({ name: user.value, password: password.value }) })).json();
+  // A text that was kept when a login expired is only for that user.
+  if (S.draft?.user && S.draft.user !== name) S.draft = null;
+  S.hasExpired = false;
+  setToken(token);
+  toast(known ? `Logged in as ${name}` : `No ACL matches ${name} with this password, so you have no additional permissions`);
+}
+
+export const logIn = () => ask({ title: 'Log in to ' + location.host, yes: 'Log in', body: loginFields, then: submitLogin });
+
+export const hasUnsavedText = () => !!S.draft && S.draft.text !== S.draft.from;
+
+/** Closes the editor and runs `then`. If that would lose text, it asks first, and runs `stay` if the user declines. */
+export function leave(then = () => {}, stay = () => {}) {
+  const close = () => { set({ draft: null }); then(); };
+  if (!hasUnsavedText()) return close();
+  const { path } = S.draft.seen;
+  ask({ title: 'Leave without saving?', danger: true, yes: 'Leave', body: () => h('p', 'Your changes to ', h('code', path), ' will be lost.'), then: close, no: stay });
+}

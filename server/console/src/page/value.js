@@ -1,7 +1,5 @@
 // Bytes as what they are: text, JSON, gzip, or none of them.
 
-/** Text beyond this is cut; hex shows all. */
-export const TEXT_MAX = 65536;
 /** JSON that is nested deeper stays on one line, because its indentation would grow with the square of the depth. */
 const DEPTH_MAX = 32;
 
@@ -27,14 +25,14 @@ export function linesOf(text) {
 
 export const isGzip = (bytes) => bytes[0] === 0x1f && bytes[1] === 0x8b;
 
-const through = async (bytes, stream) => new Uint8Array(await new Response(new Blob([bytes]).stream().pipeThrough(stream)).arrayBuffer());
+const through = (bytes, stream) => new Blob([bytes]).stream().pipeThrough(stream);
 
 /** What was packed, at most so many bytes of it; `null` for what only claims to be gzip. */
 export async function unpack(bytes, max = 16e6) {
   const parts = [];
   let length = 0;
   try {
-    const reader = new Blob([bytes]).stream().pipeThrough(new DecompressionStream('gzip')).getReader();
+    const reader = through(bytes, new DecompressionStream('gzip')).getReader();
     for (;;) {
       const { value, done } = await reader.read();
       if (done) break;
@@ -45,10 +43,10 @@ export async function unpack(bytes, max = 16e6) {
   } catch {
     return null;
   }
-  return new Uint8Array(await new Blob(parts).arrayBuffer());
+  return new Response(new Blob(parts)).bytes();
 }
 
-export const pack = (bytes) => through(bytes, new CompressionStream('gzip'));
+export const pack = (bytes) => new Response(through(bytes, new CompressionStream('gzip'))).bytes();
 
 /** Why this is no JSON; `null`: it is. */
 export function jsonError(text) {
@@ -92,10 +90,4 @@ export function jsonTokens(text) {
   return out;
 }
 
-/** @param {Uint8Array} bytes */
-export function base64(bytes) {
-  let text = '';
-  // Three bytes become four letters, so parts of a multiple of three fit together.
-  for (let i = 0; i < bytes.length; i += 24576) text += btoa(String.fromCharCode(...bytes.subarray(i, i + 24576)));
-  return text;
-}
+export const printable = (bytes) => Array.from(bytes, (byte) => (byte > 31 && byte < 127 ? String.fromCharCode(byte) : '·')).join('');

@@ -154,6 +154,7 @@ static COMMANDS: &[Command] = &[
     in_console("top", &[], Requirement::Paths),
     streaming("transactions", Requirement::Administrator, feed::transactions),
     command("voting_view", &[], Requirement::Status, a::voting_view),
+    in_console("watch_list", &[], Requirement::Paths),
     command("watch_summary", &["wchs"], Requirement::Status, a::watch_summary).listing(),
     paths("watches", &["wchc"], Subject::WatchesBySession),
     paths("watches_by_path", &["wchp"], Subject::WatchesByPath),

@@ -6,11 +6,12 @@ use std::process::Command;
 
 use quorate_core::config::DigestAlgorithm;
 use quorate_core::tree::acl::digest_id;
+use quorate_core::wire::client::Request;
 use quorate_core::wire::records::{Acl, Id, perm};
 use serde_json::{Value, json};
 
 use crate::http::process::{Client, Server, status};
-use crate::support::requests::{set, set_acl};
+use crate::support::requests::{delete, set, set_acl};
 use crate::support::{STEADY_LEADER, TIMEOUT, TempDir, eventually, free_ports, quorate};
 
 /// Sends a request to a path below `/console/api/`. Returns the response's status, head and body.
@@ -105,6 +106,87 @@ fn console_enforces_znode_acls() {
     assert_eq!(api(&server, "GET", "about", &bearer, "").0, 401);
     (0..4).for_each(|n| _ = login("ops", &n.to_string()));
     assert_eq!(login("ops", "secret").0, 429);
+}
+
+#[test]
+fn a_write_with_a_czxid_spares_a_recreated_znode() {
+    let (_dir, server) = Server::in_new_dir("console-czxid", "jute.maxbuffer=4096\n");
+    let mut client = Client::connect(server.client);
+    let czxid = || api(&server, "GET", "node?path=/a", "", "").2["czxid"].clone();
+    client.create("/a", b"old", 0);
+    let old = czxid();
+    client.call(&delete("/a"));
+    client.create("/a", b"theirs", 0);
+    let list = r#"[{"scheme": "world", "id": "anyone", "may": "cdrwa"}]"#;
+    // The second value leaves no room for the check in its transaction.
+    let writes = |czxid: Value| {
+        [
+            ("PUT", "value?path=/a&version=0", "mine"),
+            ("PUT", "value?path=/a&version=1", &"x".repeat(4070)),
+            ("PUT", "acl?path=/a&aversion=0", list),
+            ("POST", "node?path=/a/child&aversion=1", ""),
+            ("DELETE", "node?path=/a&version=2&below=1", ""),
+        ]
+        .map(|(method, what, body)| api(&server, method, &format!("{what}&czxid={czxid}"), OPS, body).0)
+    };
+    assert_eq!(writes(old), [409; 5]);
+    assert_eq!(api(&server, "GET", "value?path=/a", "", "").2, "theirs");
+    assert_eq!(writes(czxid()), [200, 200, 200, 201, 200]);
+
+    // A descendant that has replaced another leaves the count as it was.
+    client.create("/b", b"", 0);
+    client.create("/b/counted", b"", 0);
+    let zxid = api(&server, "GET", "below?path=/b", "", "").2["zxid"].clone();
+    client.call(&delete("/b/counted"));
+    client.create("/b/new", b"", 0);
+    assert_eq!(api(&server, "DELETE", &format!("node?path=/b&version=0&below=1&zxid={zxid}"), OPS, "").0, 409);
+}
+
+#[test]
+fn export_import_and_watches_show_no_more_than_a_client_could_read() {
+    let (_dir, server) = Server::in_new_dir("console-transfer", OPS_ADMINISTERS);
+    let mut client = Client::connect(server.client);
+    let of = |perms, auth| Acl { perms, id: Id::new("digest", &digest_id(auth, DigestAlgorithm::Sha1)).into_owned() };
+    for path in ["/closed", "/closed/name", "/shared"] {
+        client.create(path, b"v", 0);
+    }
+    client.call(&set_acl("/closed", vec![of(perm::ALL, b"eve:pw"), Acl::world(perm::CREATE)]));
+    client.call(&set_acl("/shared", vec![of(perm::ALL, b"ops:secret"), Acl::world(perm::READ)]));
+    let eve = "Authorization: digest eve:pw\r\n";
+    let get = |what: &str, headers: &str| api(&server, "GET", what, headers, "");
+    assert_eq!(["/", "/closed", "/shared"].map(|path| get(&format!("export?path={path}"), "").0), [403; 3]);
+    assert_eq!(get("export?path=/shared&acl=false", "").2["znodes"], json!([{ "path": "", "data": "v" }]));
+    assert_eq!(get("export?path=/closed", eve).2["znodes"][1]["path"], "/name");
+
+    let import = |path: &str, headers: &str, znodes: &str| {
+        let file = format!(r#"{{"quorate_export": 1, "znodes": [{znodes}]}}"#);
+        api(&server, "POST", &format!("import?path={path}"), headers, &file)
+    };
+    assert_eq!(import("/new", "", r#"{"path": ""}"#).0, 401);
+    assert_eq!(["/name", "/other"].map(|name| import("/closed", OPS, &format!(r#"{{"path": "{name}"}}"#)).0), [403; 2]);
+    assert_eq!(import("/new", OPS, r#"{"path": "/a/b"}"#).0, 404);
+    assert_eq!(import("/new", OPS, r#"{"path": "", "dta": ""}"#).0, 400);
+    let done =
+        import("/shared", OPS, r#"{"path": "", "data": "other"}, {"path": "/q"}, {"path": "/q/n-0000000007"}"#).2;
+    assert_eq!((&done["created"], &done["existing_paths"]), (&2.into(), &json!(["/shared"])), "{done}");
+    assert_eq!(get("value?path=/shared", "").2, "v");
+    assert_eq!(get("node?path=/shared/q/n-0000000007", OPS).2["acl"], get("node?path=/shared", OPS).2["acl"]);
+    let next = api(&server, "POST", "node?path=/shared/q/n-&mode=sequential", OPS, "").2;
+    assert_eq!(next["path"], "/shared/q/n-0000000008");
+    // An import that fails at its last znode leaves nothing.
+    let closed = r#"{"path": "", "acl": [{"scheme": "world", "id": "anyone", "perms": 1}]}, {"path": "/child"}"#;
+    assert_eq!((import("/half", OPS, closed).0, get("node?path=/half", "").0), (403, 404));
+
+    for path in ["/closed/name", "/shared"] {
+        client.call(&Request::Exists { path: Some(path.into()), watch: true });
+    }
+    assert_eq!(["", eve].map(|headers| get("watches?path=/shared", headers).0), [401, 403]);
+    let command = |headers: &str| request_to(server.admin(), "GET /commands/watch_list?path=/shared", headers, "").0;
+    assert_eq!(["", eve, OPS].map(|login| command(&format!("Host: localhost\r\n{login}"))), [401, 403, 200]);
+    assert_eq!(get("watches?path=/closed/name", OPS).0, 403);
+    let session = get("watches?path=/shared", OPS).2["watches"][0]["session"].clone();
+    let own = get(&format!("watches?id={}", session.as_str().unwrap()), OPS).2;
+    assert!(own["count"] == 2 && !own.to_string().contains("/closed"), "{own}");
 }
 
 #[test]
