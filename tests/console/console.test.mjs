@@ -58,7 +58,7 @@ const chosen = (page, name) => page.locator('.branches [aria-selected=true]', { 
 async function allIsWell(page) {
   let said;
   const isWell = async () => {
-    said = await page.locator('.answer h1, .finding b').allInnerTexts();
+    said = await page.evaluate(() => [...document.querySelectorAll('.answer h1, .finding b')].map((line) => line.textContent));
     return said.length > 0 && said[0] !== 'Status unknown.' && said.slice(1).every((title) => /(is responding slowly|disk is slow|disk is nearly full)$/.test(title));
   };
   await eventually('all is well', isWell).catch((error) => assert.fail(`${error.message}; the page says: ${said.join(' | ')}`));
