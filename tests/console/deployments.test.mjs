@@ -1,11 +1,12 @@
-// The console over TLS, behind a reverse proxy, beside a ZooKeeper member, and after a login has expired.
+// The console over TLS, behind a reverse proxy, beside a ZooKeeper member, after a restore, and after a login has expired.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import { renameSync } from 'node:fs';
 import { createServer, request } from 'node:http';
 import { join } from 'node:path';
 import { after, before, it } from 'node:test';
 import { edit, launch, logIn, pathOf, press, shows, visit } from './browser.mjs';
-import { Ensemble, OPS, eventually, root, run } from './servers.mjs';
+import { Ensemble, OPS, QUORATE, eventually, root, run } from './servers.mjs';
 
 let browser;
 before(async () => { browser = await launch(); });
@@ -30,6 +31,24 @@ async function readsAndWrites(page, ensemble, isLive) {
   await shows(page, '#toast', 'Saved');
   await eventually('the write', async () => (await ensemble.cli('get', '/a')).trim() === 'third');
 }
+
+it('works after an offline restore, whose zxids are too large for a number', async (test) => {
+  const ensemble = await start(test, 1);
+  const [data, old] = ['data1', 'old'].map((name) => join(ensemble.dir, name));
+  await ensemble.kill(1);
+  renameSync(data, old);
+  await run(QUORATE, ['restore', '--from', old, '--data-dir', data]);
+  ensemble.run(1);
+  await ensemble.ready();
+  await ensemble.cli('delete', '/a');
+  await ensemble.cli('create', '/a', 'first');
+  const [, czxid] = /cZxid = (0x\w+)/.exec(await ensemble.cli('stat', '/a'));
+  assert.notEqual(BigInt(Number(czxid)), BigInt(czxid));
+  await visit(browser, ensemble.url(1, pathOf('/a')), async (page, isLive) => {
+    await readsAndWrites(page, ensemble, isLive);
+    await shows(page, '.side', czxid);
+  });
+});
 
 it('works over TLS, with a client certificate as the login', async (test) => {
   const file = (name) => join(root, 'server/tests/vectors/security/certificates', name);

@@ -24,11 +24,14 @@ export async function send(method, name, params = {}, { body, signal = AbortSign
     throw new Error('The server is not responding' + (method === 'GET' ? '' : ', so the change may or may not have been applied'), { cause });
   });
   if (response.ok) return response;
-  throw new Refused(response.status, await response.json().catch(() => ({})));
+  throw new Refused(response.status, await response.text().then(parse).catch(() => ({})));
 }
 
+/** Parses JSON. An integer that a number would round, such as a zxid after a restore, stays a string. */
+export const parse = (text) => JSON.parse(text, (_, value, /** @type {any} */ context = {}) => (value > Number.MAX_SAFE_INTEGER && context.source) || value);
+
 /** @param {string} name @param {Record<string, any>} [params] @param {AbortSignal} [signal] */
-export const get = async (name, params, signal) => (await send('GET', name, params, { signal })).json();
+export const get = async (name, params, signal) => parse(await (await send('GET', name, params, { signal })).text());
 
 /** Yields the name and data of each server-sent event, and an empty pair for a keepalive. `EventSource` cannot send the token. */
 export async function* events(params, signal) {
@@ -40,7 +43,7 @@ export async function* events(params, signal) {
     held = messages.pop() ?? '';
     for (const message of messages) {
       const found = /^event: (.*)\ndata: (.*)$/s.exec(message);
-      yield found ? [found[1], JSON.parse(found[2])] : [];
+      yield found ? [found[1], parse(found[2])] : [];
     }
   }
 }

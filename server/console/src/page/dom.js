@@ -62,7 +62,7 @@ export const when = (at) =>
 
 export const hex = (x, digits) => Math.floor(x).toString(16).padStart(digits, '0');
 /** A zxid as the log and the commands write it; its epoch and counter are in the tooltip. */
-export const zxid = (value) => h('span.mono', { title: `epoch ${Math.floor(value / 2 ** 32)}, transaction ${value % 2 ** 32}` }, '0x' + hex(value, 1));
+export const zxid = (value) => h('span.mono', { title: `epoch ${BigInt(value) >> 32n}, transaction ${BigInt.asUintN(32, BigInt(value))}` }, '0x' + BigInt(value).toString(16));
 
 export const join = (parent, name) => (parent === '/' ? '/' : parent + '/') + name;
 export const parentOf = (path) => path.slice(0, path.lastIndexOf('/')) || '/';

@@ -2,7 +2,7 @@
 //
 // `S.draft` holds the `text`, and `from` what it started. `seen` is the znode at that time, `latest` the same znode as it was last known,
 // and `theirs` the one that made a save fail. `user` is the login that it belongs to, if any.
-import { get, login, send } from './api.js';
+import { get, login, parse, send } from './api.js';
 import { ago, h, nameOf, num, sign, size } from './dom.js';
 import { S, about, ask, attempt, focus, leave, logIn, set, toast, writeButton } from './state.js';
 import { know, outdate, reload } from './store.js';
@@ -18,7 +18,7 @@ async function load({ path }, signal, last) {
   if (last?.content && last.mzxid === info.mzxid && last.length === info.length) return { ...info, content: last.content };
   if (!info.length) return { ...info, content: info.may.read && await contentOf(new Uint8Array()) };
   const response = await send('GET', 'value', { path }, { signal });
-  const [czxid, mzxid, version, mtime] = ['Czxid', 'Mzxid', 'Version', 'Mtime'].map((name) => Number(response.headers.get(name)));
+  const [czxid, mzxid, version, mtime] = ['Czxid', 'Mzxid', 'Version', 'Mtime'].map((name) => parse(response.headers.get(name) ?? '0'));
   const bytes = await response.bytes();
   // The znode may have changed between the two requests.
   return czxid === info.czxid ? { ...info, mzxid, version, mtime, length: bytes.length, content: await contentOf(bytes) } : load({ path }, signal, last);
@@ -31,7 +31,7 @@ export const identityOf = ({ scheme, id }) => (scheme === 'world' ? 'everyone' :
 
 /** Replaces the value of exactly this znode. */
 async function replace({ path, czxid, version, aversion }, body) {
-  const saved = await (await send('PUT', 'value', { path, czxid, version, aversion }, { body })).json();
+  const saved = parse(await (await send('PUT', 'value', { path, czxid, version, aversion }, { body })).text());
   await reload('node', { path });
   toast(`Saved as version ${num(saved.version)}`);
 }
