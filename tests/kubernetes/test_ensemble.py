@@ -72,6 +72,8 @@ def test_two_lost_volumes_and_a_late_pod(site):
     site.holds("no pod serves", lambda: not any("Mode:" in word(pod, "srvr") for pod in site.pods.values()), 30)
     assert "server 3" in site.quorate(0, "status", code=3)
     site.kubelet.held.clear()
+    site.await_cause(2, "members resolve /conf/zoo.cfg --keep 3")
+    site.follow("kubectl exec quorate-2 -- quorate members resolve /conf/zoo.cfg --keep 3 --yes")
     site.settle(3)
 
 

@@ -125,6 +125,7 @@ impl Disk {
             return;
         }
         self.with_io(out, Self::record_damage);
+        self.end_keeping();
         self.state.current = self.state.current.max(epoch);
         // The accepted epoch must never be lower than the current epoch.
         self.state.accepted = self.state.accepted.max(epoch);

@@ -299,6 +299,8 @@ pub struct Disk {
     members: Option<UnloggedMembers>,
     /// The content of `quorate/resolution`.
     resolution: Option<resolution::Stored>,
+    /// See [`Disk::is_kept`].
+    kept_until: Option<Millis>,
     /// Events that arose while no event list was available. They are delivered with the next completion.
     late: Vec<DiskEvent>,
     knobs: Knobs,
@@ -359,6 +361,7 @@ impl Disk {
             preserve: None,
             members: None,
             resolution: None,
+            kept_until: None,
             late: Vec::new(),
         };
         disk.randomise_snapshot_threshold();

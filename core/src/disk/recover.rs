@@ -19,6 +19,7 @@ use crate::disk::io::{Ctx, Io, Job, LogJob, Task, TaskOutcome};
 use crate::disk::log_end::EndSearch;
 use crate::disk::origin::Origin;
 use crate::disk::owner::FileJob;
+use crate::disk::resolution::KEPT_MS;
 use crate::disk::scan::{LogScan, ScanParams};
 use crate::disk::state::StateRecord;
 use crate::disk::stream::{Stream, StreamEvent};
@@ -435,7 +436,7 @@ impl Disk {
         ctx.sink.snapshot_lineage(self.read_lineage(file, (zxid, digest)), end);
         r.base = Some(i);
         // A restored copy has the log that the record says was purged.
-        let has_log = self.files.logs.first().is_some_and(|log| log.first <= zxid.next());
+        let has_log = self.files.logs.first().is_some_and(|log| log.first <= r.log_start);
         if zxid < r.log_start && !(has_log && self.accepts_loss()) {
             self.conclude(r, Some(missing_snapshot_message(r.log_start)), &mut ctx.io);
             return;
@@ -572,7 +573,7 @@ impl Disk {
             return;
         }
         self.epochs = Epochs { accepted: self.state.accepted, current: self.state.current };
-        self.intent = 0;
+        (self.intent, self.kept_until) = (0, self.kept_until.map(|until| until.min(self.now + KEPT_MS)));
         self.scrub.start(self.now, self.wall, self.health);
         if r.has(Dir::Base, name::INITIALIZE) {
             // The `initialize` file is valid for one start only (docs/protocol/storage.md 8, step 2). The state record

@@ -21,12 +21,14 @@ use crate::disk::state::{StateRecord, Trust};
 use crate::disk::watermark::Mark;
 use crate::disk::{Disk, DiskEvent, KEPT_DIR, Phase};
 use crate::event::{Dir, DiskOp, Health, Outbox, Resolution};
-use crate::ids::{Position, Sid, Zxid};
+use crate::ids::{Millis, Position, Sid, Zxid};
 use crate::jute::Put as _;
 use crate::lineage::{RESOLVED_EPOCH_GAP, put_position, read_position};
 
 const MAGIC: i32 = 0x5152_5253;
 const VERSION: i32 = 1;
+/// How long other servers act on the choice of this one's history. Later, they may have writes that nobody gave up.
+pub(super) const KEPT_MS: Millis = 600_000;
 
 /// The contents of `quorate/resolution`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -35,8 +37,6 @@ pub(super) enum Stored {
     Pending(Resolution),
     /// The local files were set aside, and this server is waiting for the history of the given server.
     Awaiting(Sid, Position),
-    /// The history was kept, and this server has not begun an epoch since. Format 2 added this.
-    Kept,
     /// The file is corrupt.
     Unreadable,
 }
@@ -46,7 +46,6 @@ fn encode(stored: Stored) -> Vec<u8> {
         Stored::Pending(Resolution::Keep) => (1, Sid(0), Position::default()),
         Stored::Pending(Resolution::Follow { server, committed }) => (2, server, committed),
         Stored::Awaiting(server, committed) => (3, server, committed),
-        Stored::Kept => (4, Sid(0), Position::default()),
         Stored::Unreadable => unreachable!("a corrupt file is never written"),
     };
     frame_versioned(MAGIC, VERSION, |out| {
@@ -62,7 +61,6 @@ pub(super) fn decode(bytes: &[u8]) -> Option<Stored> {
         (1, ..) => Some(Stored::Pending(Resolution::Keep)),
         (2, server, committed) => Some(Stored::Pending(Resolution::Follow { server, committed })),
         (3, server, committed) => Some(Stored::Awaiting(server, committed)),
-        (4, ..) => Some(Stored::Kept),
         _ => None,
     }
 }
@@ -107,9 +105,13 @@ impl Disk {
         if let Some(Stored::Awaiting(server, committed)) = self.resolution { Some((server, committed)) } else { None }
     }
 
-    /// Returns whether an operator has chosen this server's history, and it has not begun an epoch since.
+    /// Returns whether an operator has just chosen this server's history, and it has not begun an epoch since.
     pub(crate) fn is_kept(&self) -> bool {
-        self.resolution == Some(Stored::Kept) && self.health == Health::Intact
+        self.kept_until.is_some_and(|until| self.now < until) && self.health == Health::Intact
+    }
+
+    pub(crate) const fn end_keeping(&mut self) {
+        self.kept_until = None;
     }
 
     /// Returns whether an operator has told recovery to trust what it can read.
@@ -159,6 +161,7 @@ impl Disk {
         let mut steps = vec![self.preserve_resolved(last, None), unlink];
         steps.extend(self.write_epochs());
         steps.extend(write(awaiting));
+        self.end_keeping();
         self.carry_out(steps, io);
     }
 
@@ -198,7 +201,8 @@ impl Disk {
         state.current = r.current.unwrap_or_default().max(last.epoch());
         state.accepted = (state.accepted.max(state.current) + RESOLVED_EPOCH_GAP).min(i32::MAX.into());
         steps.extend(self.write_epochs());
-        steps.extend(if self.is_standalone() { vec![remove()] } else { write(Stored::Kept).into() });
+        steps.push(remove());
+        self.kept_until = Some(Millis::MAX);
         self.carry_out(steps, io);
     }
 
@@ -236,11 +240,5 @@ mod tests {
         let sample = include_bytes!("../../tests/vectors/side-files/resolution-1");
         assert_eq!(decode(sample), Some(Stored::Awaiting(Sid(2), awaited)));
         assert_eq!(decode(&sample[..sample.len() - 1]), None);
-    }
-
-    #[test]
-    fn format_2_stays_readable() {
-        let sample = include_bytes!("../../tests/vectors/side-files/resolution-2");
-        assert_eq!((decode(sample), &encode(Stored::Kept)[..]), (Some(Stored::Kept), &sample[..]));
     }
 }

@@ -540,8 +540,8 @@ impl FastLeaderElection {
         }
         let matches_own_history = (theirs.zxid, theirs.epoch) == (self.own.zxid, self.own.epoch);
         let to = match (to.leader == self.me, end) {
-            (true, Some(_)) => NO_VOTE,
-            (true, None) => standing.to_beat(to, theirs),
+            (true, Some(end)) if history < end => NO_VOTE,
+            (true, _) => standing.to_beat(to, theirs),
             (false, _) => to,
         };
         let may_win = self.may_win(theirs.leader) || introduced;
@@ -561,8 +561,9 @@ impl FastLeaderElection {
             self.round = n.round;
         }
         if n.round < self.round {
-            // A voter that has missed the proposal answers a new voter in any round, so the two would never stop.
-            return if self.is_new_voter() { Reaction::Nothing } else { Reaction::Answer(n.sid) };
+            // A voter answers a server that it does not know as one in any round, so the two would never stop.
+            let is_unknown = self.is_new_voter() || (!self.verifier.is_voter(self.me) && n.vote.zxid == Zxid::NONE);
+            return if is_unknown { Reaction::Nothing } else { Reaction::Answer(n.sid) };
         }
         if n.vote.zxid == Zxid::NONE {
             return Reaction::Nothing;
@@ -695,6 +696,17 @@ impl FastLeaderElection {
                  can read, as after a restore of files, run `quorate members resolve ZOO.CFG --keep ID` there"
             ));
         }
+        let damaged =
+            self.without_history.iter().filter(|(_, n)| is_damaged(n)).count() + usize::from(self.own.damaged);
+        if absent.is_empty() && !empty.is_empty() && damaged + self.verifier.majority() > voters.len() {
+            let keep = if self.can_vote() { format!("{}", self.me) } else { "ID".into() };
+            return Some(format!(
+                "no leader can be elected: these servers cannot trust their data: {}. The ensemble goes on when they \
+                 start with their own files. If those are lost, run `quorate members resolve ZOO.CFG --keep {keep}` on \
+                 the server with the newest data, which shows what may be lost",
+                list(empty)
+            ));
+        }
         if all_empty || leader_exists || too_few || empty.is_empty() || absent.is_empty() {
             return None;
         }
@@ -702,8 +714,8 @@ impl FastLeaderElection {
         Some(format!(
             "no leader can be elected: these servers are empty or damaged: {empty}. They may have acknowledged \
              writes that only these unreachable servers still have: {absent}. Start the unreachable servers. If they \
-             are permanently lost, run `quorate members resolve`, which reports what may be lost and readmits the \
-             others"
+             are permanently lost, run `quorate members resolve ZOO.CFG --keep ID` on the server with the newest data, \
+             which shows what may be lost"
         ))
     }
 

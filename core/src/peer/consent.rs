@@ -341,7 +341,7 @@ impl Peer {
                 servers(&self.consent.as_ref()?.rivals.iter().copied().collect::<Vec<_>>())
             ),
             Doubt::Lines => format!(
-                "the data directory has the voters {}, none of them at an address of the server lines, which have {}. \
+                "the voters in the data directory are {}, none at an address of the server lines, which have {}. \
                  This server goes on when it reaches one of its members, or when its lines are up to date",
                 ids(self.membership.contradicted()?),
                 ids(self.known_members()?)
@@ -359,8 +359,8 @@ impl Peer {
                 let state = if self.meets_another_ensemble() { "two ensembles: " } else { "" };
                 format!(
                     "{state}the voters in the data directory, {}, have a quorum without most of this server's list, so \
-                     the volume may be an old one. This server goes on when {} answer as empty or removed. Start them, \
-                     or shorten the list if they are gone",
+                     the volume may be an old one. This server goes on when most of its list agrees, as an empty or \
+                     removed server does. It has no agreement from {}: start them, or shorten the list",
                     ids(self.known_members()?),
                     servers(&missing)
                 )

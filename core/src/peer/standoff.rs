@@ -91,6 +91,8 @@ impl Standoff {
             }
             (true, false) => self.rejected_voter |= ctx.verifier.is_voter(conflict.learner),
             (false, true) => {
+                // Another history has a quorum, and goes on.
+                ctx.disk.end_keeping();
                 self.conflict = Some(conflict);
                 let delay_ms = self.next_delay(timing.tick_ms);
                 if conflict.is_foreign {
@@ -326,7 +328,8 @@ impl Replica {
         };
         let repair = if self.disk.health() == Health::Damaged { format!(". {REPAIR_ADVICE}") } else { String::new() };
         Some(format!(
-            "{state}. If no leader is elected, start all voters with their own files, or run `quorate members resolve`{repair}"
+            "{state}. If no leader is elected, start all voters with their own files, or run `quorate members resolve \
+             ZOO.CFG --keep ID` on the one with the newest data{repair}"
         ))
     }
 }

@@ -34,9 +34,9 @@ pub(crate) struct LeaderData {
 }
 
 /// Returns whether a history, given by its current epoch and last zxid, has all of a damaged log with this `end`. Epochs
-/// without a transaction add nothing to it.
+/// without a transaction add nothing to it. A negative one is that of a candidate that has withdrawn.
 pub(crate) fn reaches(history: (Epoch, Zxid), end: (Epoch, Zxid)) -> bool {
-    history >= end || history.1 == end.1
+    history >= end || (history.0 >= 0 && history.1 == end.1)
 }
 
 /// What a server has found out about the data of the voters.

@@ -152,7 +152,14 @@ const MODULES: &[(&str, Layers)] = &[
     ("server/metrics", &["names window", "own", "exposition"]),
     (
         "server/daemon",
-        &["audit kerberos member_files memory visibility", "status", "events", "host", "http notify", "resolution"],
+        &[
+            "advice audit kerberos member_files memory visibility",
+            "status",
+            "events",
+            "host",
+            "http notify",
+            "resolution",
+        ],
     ),
     (
         "server/console",

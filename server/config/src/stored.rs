@@ -1,11 +1,15 @@
-//! The files in which a server with `--join` keeps its members (docs/membership.md#files).
+//! The files in `quorate/` that commands read or write: the members of `--join` (docs/membership.md#files), and an
+//! operator's resolution.
 
+use std::fs::File;
 use std::io;
-use std::path::PathBuf;
+use std::os::unix::fs::{MetadataExt as _, lchown};
+use std::path::{Path, PathBuf};
 
 use quorate_core::config::{Ensemble, PeerConfig};
-use quorate_core::disk::{MEMBERS_FILE, resolution_file, stored_members, with_forced_members};
+use quorate_core::disk::{MEMBERS_FILE, StoredMark, resolution_file, stored_members, with_forced_members};
 use quorate_core::event::Resolution;
+use quorate_core::ids::Zxid;
 use quorate_support::input::{self, Limit};
 
 use crate::data_dir::SIDE_DIR;
@@ -23,10 +27,30 @@ pub fn resolution_request(config: &ServerConfig) -> PathBuf {
     config.data_dir.join(SIDE_DIR).join("resolution.request")
 }
 
+/// Returns the last zxid that the server has recorded as durable, if that record can be read.
+#[must_use]
+pub fn durable_zxid(config: &ServerConfig) -> Option<Zxid> {
+    let file = input::read(config.data_dir.join(SIDE_DIR).join("watermark"), Limit::CONFIGURATION).ok()?;
+    Some(StoredMark::decode(&file)?.zxid)
+}
+
 /// Stores a decision that a stopped server carries out at its next start.
 pub fn resolve(config: &ServerConfig, resolution: Resolution) -> io::Result<()> {
     let (name, content) = resolution_file(resolution);
-    dynamic::replace(&config.data_dir.join(SIDE_DIR).join(name), &content)
+    write_for_server(&config.data_dir.join(SIDE_DIR).join(name), &content)
+}
+
+/// Passes a decision to a running server, which takes it only while the returned file is open.
+pub fn request_resolution(config: &ServerConfig, resolution: Resolution) -> io::Result<File> {
+    write_for_server(&resolution_request(config), &resolution_file(resolution).1)?;
+    File::open(resolution_request(config)).and_then(|file| file.lock().map(|()| file))
+}
+
+/// Writes a file that the server can read, also if root runs the command.
+fn write_for_server(file: &Path, content: &[u8]) -> io::Result<()> {
+    dynamic::replace(file, content)?;
+    let owner = file.with_file_name(".").metadata()?.uid();
+    if file.metadata()?.uid() == owner { Ok(()) } else { lchown(file, Some(owner), None) }
 }
 
 fn read(config: &ServerConfig) -> io::Result<Vec<u8>> {

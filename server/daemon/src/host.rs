@@ -20,12 +20,12 @@ use quorate_net::{FourLetterReply, Host};
 use quorate_recording::Recorded;
 use tracing::{info, warn};
 
+use crate::advice::name_file_in;
 use crate::audit;
 use crate::events::EventLog;
 use crate::kerberos::queue::GssapiQueue;
 use crate::member_files::MemberFiles;
 use crate::metrics::{Basic, Counter, Metrics, Windows};
-use crate::resolution::name_file_in;
 use crate::status::StatusProvider as _;
 use crate::status::four_letter;
 use crate::status::history::History;

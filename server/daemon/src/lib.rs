@@ -3,6 +3,7 @@
 //!
 //! This package must not depend on the simulator, the console or the command-line tools.
 
+mod advice;
 pub mod audit;
 pub mod events;
 pub mod host;

@@ -180,9 +180,9 @@ impl Drop for Writer {
 fn an_ensemble_grows_and_shrinks_under_a_writing_client() {
     let mut cluster = Cluster::founded(1);
     let writer = Writer::start(&cluster);
-    cluster.restart(1, 3);
+    cluster.restart(1, 5);
     for (from, to) in [(1, 3), (3, 5), (5, 3), (3, 5), (5, 1), (1, 3)] {
-        // The running servers keep their shorter lists.
+        // The other running servers keep their shorter lists.
         (from + 1..=to).for_each(|id| cluster.start(id, to));
         cluster.resize(to);
         for id in to + 1..=from {
@@ -191,7 +191,7 @@ fn an_ensemble_grows_and_shrinks_under_a_writing_client() {
         cluster.stop(&(to + 1..=from).collect::<Vec<_>>());
         if to == 1 {
             // The others have left on its word, so it must come back alone.
-            cluster.start(1, 3);
+            cluster.start(1, 5);
         }
         cluster.await_voters(to);
         writer.verify(&cluster, to);
@@ -229,7 +229,7 @@ fn a_server_that_stops_or_loses_its_disk_stays_a_voter() {
 }
 
 #[test]
-fn two_empty_servers_wait_for_the_third_and_recover_from_it() {
+fn two_empty_servers_wait_for_the_third_and_for_an_operator() {
     let mut cluster = Cluster::new();
     cluster.settings = "readonlymode.enabled=true\n".into();
     (1..=3).for_each(|id| cluster.start(id, 3));
@@ -245,6 +245,9 @@ fn two_empty_servers_wait_for_the_third_and_recover_from_it() {
         cluster.await_cause(id, "waiting for a response from server 3,");
     }
     cluster.start(3, 3);
+    cluster.await_cause(3, "--keep 3");
+    let (code, output) = cluster.members(&["resolve", "--yes", "--keep", "3"]);
+    assert_eq!(code, Some(0), "{output}");
     cluster.await_voters(3);
     writer.verify(&cluster, 3);
     assert!(cluster.running.values().all(|server| !server.log().contains("founding")));
@@ -271,6 +274,7 @@ fn an_ensemble_with_server_lines_adopts_join_in_a_rolling_restart() {
             cluster.start_with(id, &["--join", &cluster.list(1..=3)]);
             cluster.running.values().for_each(|server| _ = server.await_ready(200));
         }
+        cluster.restart(1, 4);
         cluster.start(4, 4);
         cluster.resize(4);
         cluster.await_voters(4);

@@ -38,6 +38,9 @@ fn read(path: &Path) -> Scenario {
 /// The expectations that depend on the timing of the release that wrote the file.
 const TIMED: [&str; 6] = ["min_", "reaches", "trace_hash", "longest_outage", "acknowledged_writes", "leader_changes"];
 
+/// The runs that lose most disks. Their servers went on by a guess, and now wait for an operator.
+const WAITING: [&str; 4] = ["most-of-five-disks-replaced", "two-of-three-disks-replaced", "seed-146", "seed-149"];
+
 /// Reads every file in `dir`, and replays those whose runs are not among the `seen` ones.
 fn assert_verdicts(dir: &Path, seen: &mut Vec<Scenario>) {
     let mut list = Vec::new();
@@ -56,7 +59,10 @@ fn assert_verdicts(dir: &Path, seen: &mut Vec<Scenario>) {
     let results = json_lines(&out.stdout);
     assert_eq!(results.len(), list.len() + 1, "{}", output_text(&out));
     let is_timed = |text: &str| TIMED.iter().any(|key| text.contains(&format!("expect.{key}")));
-    let changed = list.iter().zip(&results).filter(|((_, verdict), result)| {
+    let changed = list.iter().zip(&results).filter(|((path, verdict), result)| {
+        if result["verdict"] == "inconclusive" && WAITING.iter().any(|name| path.ends_with(format!("{name}.json"))) {
+            return false;
+        }
         let differences = result["differences"].as_array().unwrap();
         result["verdict"] != *verdict || !differences.iter().filter_map(Value::as_str).all(is_timed)
     });

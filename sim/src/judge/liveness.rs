@@ -234,11 +234,12 @@ fn untrusted_quorum(world: &World<'_>) -> Option<String> {
         let is_lost = |sid: Sid| world.nodes.get(sid.0 as usize - 1).is_some_and(|node| node.ground_truth.wiped);
         Tally::of(peer.verifier(), is_lost).is_quorum_of_either(peer.verifier())
     };
-    let is_damaged = |peer: &Peer| peer.history_status().health == Health::Damaged;
+    // A damaged voter counts for nothing, so one of two stops the ensemble.
+    let has_damage =
+        world.nodes.iter().filter_map(Node::server).any(|it| it.history_status().health == Health::Damaged);
+    let is_blocked = |peer: &Peer| has_damage && peer.verifier().voters().len().is_multiple_of(2);
     let needs_operator = |node: &Node| {
-        // A damaged voter counts for nothing, so one of two stops the ensemble.
-        let blocks = |peer: &Peer| is_damaged(peer) && peer.verifier().voters().len().is_multiple_of(2);
-        node.ground_truth.corrupt || node.server().is_some_and(|peer| needs_lost_disks(peer) || blocks(peer))
+        node.ground_truth.corrupt || node.server().is_some_and(|it| needs_lost_disks(it) || is_blocked(it))
     };
     let may_need_operator = world.operators.orchestrator.is_none() || world.nodes.iter().any(needs_operator);
     world.journal.check().excuse(&world.progress.healed).filter(|_| may_need_operator)

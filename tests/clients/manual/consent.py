@@ -17,9 +17,9 @@ def ask(host: Host, command: str) -> subprocess.CompletedProcess[str]:
 
 def meet(single: Host, others: list[Host], keeps_majority: bool = True) -> None:
     """Checks that both sides say so and only the majority serves, and then keeps one history."""
-    until("the single server to wait", lambda: "two ensembles" in readiness(single))
     until("the others to serve", lambda: all(host.serves() for host in others))
     until("their leader to name it", lambda: any("two ensembles" in host.log_text() for host in others))
+    until("the single server to wait", lambda: "two ensembles" in readiness(single))
     check(not single.serves(), "both sides serve")
     online(others[0] if keeps_majority else single)
     until("all to serve", lambda: all(host.serves() for host in [single, *others]))
@@ -146,3 +146,23 @@ def unmounted_volumes(context: Context) -> None:
             volumes[0].rename(others[0].data / "version-2")
             others[0].start()
         all_have(site, {"ours"})
+
+
+@test("manual.consent.serving")
+def serving_member(context: Context) -> None:
+    """A member that serves takes no decision, and the request of a command that was killed never takes effect."""
+    first, *others = site = hosts(context, 3)
+    start(site, lines(3))
+    with_client(first, lambda client: client.create("/ours"))
+    command = [str(first.binary), "members", "resolve", str(first.cfg), "--keep", "2", "--yes"]
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL) as killed:
+        until("the request", (first.data / "quorate/resolution.request").exists)
+        killed.kill()
+    for host in others:
+        equal(host.stop(), None, "the stop")
+    until("the election to stall", lambda: "Cannot open channel" in first.log_text() and not first.serves())
+    for host in others:
+        host.start()
+    all_have(site, {"ours"})
+    equal(subprocess.run(command, capture_output=True, check=False).returncode, 1, "the exit code")
+    equal(kept(first, "resolved"), [], "the files that were set aside")

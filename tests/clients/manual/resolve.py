@@ -69,8 +69,12 @@ def online(keeper):
 
 def offline(keeper, others=()):
     (script,) = blocks("recovery.md", "Accept a loss")
+    for host in others:
+        equal(host.stop(), None, "the stop")
     for host in [*others, keeper]:
         host.shell(follow_page(script, keeper))
+    for host in others:
+        host.start()
 
 
 def conflict(context):

@@ -1,7 +1,7 @@
 //! Whether the servers of a list consent to members that have a quorum without most of them.
 
 use crate::config::Ensemble;
-use crate::join::report::{Report, Stage};
+use crate::join::report::{Known, Report, Stage};
 use crate::lineage::Identity;
 
 /// What a listed server has answered.
@@ -22,10 +22,12 @@ impl Answer {
     /// Judges a report, for a server with these members and this identity.
     pub(super) fn of(report: &Report, active: &Ensemble, identity: Option<Identity>) -> Self {
         let is_foreign = report.is_foreign_to(identity) || (identity.is_none() && report.identity.is_some());
+        let is_removed = |known: &Known| report.own.as_ref().is_some_and(|own| !known.active.is_voter(own.sid));
         let consents = match &report.stage {
             Stage::Loading => return Self::Awaited,
             Stage::Foreign => true,
             Stage::Unconfigured => !is_foreign,
+            Stage::Configured(known) if is_foreign && is_removed(known) => !known.is_serving,
             Stage::Configured(known) if known.active.version == active.version => known.active.has_quorums_of(active),
             Stage::Configured(known) => known.active.version < active.version && !known.is_serving && !is_foreign,
         };

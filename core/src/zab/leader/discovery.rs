@@ -6,8 +6,8 @@
 //!
 //! Unlike ZooKeeper, Quorate requires that quorum to consist of voters with intact disks, because a voter that has lost
 //! data may have forgotten a transaction that it acknowledged. A damaged voter counts too if it knows how far its log
-//! went, and the leader has that much. Without such a quorum, every voter must respond, and those that cannot
-//! vouch for the history must be too few to have acknowledged a write among themselves.
+//! went, and the leader has that much. Without such a quorum, every voter must respond, and those that may
+//! have lost writes must be too few to have acknowledged a write among themselves.
 
 use alloc::format;
 use alloc::string::String;
@@ -109,8 +109,8 @@ impl Discovery {
         let heard = |sid: &Sid| self.promised.contains(verifier, *sid) || self.without.contains(verifier, *sid);
         let may_lose_writes = || {
             plant!(verifier.mutants(), EmptyMajorityGoesOn => return false);
-            let unvouched = Tally::of(verifier, |sid| !self.sound.contains(verifier, sid));
-            !self.without.is_empty() && self.census.may_lack_writes(self.own) && unvouched.is_quorum_of_either(verifier)
+            let unsound = Tally::of(verifier, |sid| !self.sound.contains(verifier, sid));
+            !self.without.is_empty() && self.census.may_lack_writes(self.own) && unsound.is_quorum_of_either(verifier)
         };
         self.is_accepted
             && (self.sound.is_quorum(verifier) || (verifier.voters().iter().all(heard) && !may_lose_writes()))

@@ -406,7 +406,7 @@ fn server_without_a_snapshot_survives_a_crash_during_an_installation() {
 }
 
 #[test]
-fn emptied_server_is_empty_after_a_crash_during_recovery() {
+fn emptied_server_stays_damaged_after_a_crash_during_recovery() {
     let mut emptied = with_history(&config(), 3).store;
     for dir in [Dir::Data, Dir::Log] {
         for name in emptied.names(dir) {
@@ -421,7 +421,7 @@ fn emptied_server_is_empty_after_a_crash_during_recovery() {
         for choice in choices(rig.store.unsynced(), budget as u64) {
             let mut kept = choice.iter().copied();
             let r = Rig::recover(&config(), rig.store.crash(|| kept.next().unwrap_or(0))).recovered();
-            assert_eq!((r.health, r.accepted), (Health::Empty, 1), "after {:?}, kept {choice:?}", rig.ops.last());
+            assert_eq!((r.health, r.accepted), (Health::Damaged, 1), "after {:?}, kept {choice:?}", rig.ops.last());
         }
     }
 }

@@ -55,7 +55,8 @@ fn arbitrary_directories() {
         }
         for cfg in [config(), standalone()] {
             let rig = Rig::recover(&cfg, store.clone());
-            let is_result = |e: &DiskEvent| matches!(e, DiskEvent::Recovered(_) | DiskEvent::Fatal(_));
+            let is_result =
+                |e: &DiskEvent| matches!(e, DiskEvent::Recovered(_) | DiskEvent::Fatal(_) | DiskEvent::Error(_));
             assert_eq!(rig.count(is_result), 1, "{:?}", rig.events);
         }
         true

@@ -1,7 +1,7 @@
 //! Checks recovery against each kind of corruption that was measured on ZooKeeper (docs/protocol/storage.md 9).
 
 use quorate_core::disk::{DiskEvent, resolution_file};
-use quorate_core::event::{Dir, Halt, Health, Resolution};
+use quorate_core::event::{Dir, Health, Resolution};
 use quorate_core::ids::Zxid;
 use serde_json::Value;
 
@@ -119,12 +119,12 @@ fn standalone_server_refuses_damage_and_reports_its_location() {
         let before = damaged(case);
         let rig = Rig::recover(&standalone(), before.clone());
         let text = rig.events.iter().find_map(|e| match e {
-            DiskEvent::Fatal(Halt::BadData(text)) => Some(text.clone()),
+            DiskEvent::Error(text) => Some(text.clone()),
             _ => None,
         });
         assert_eq!(text.is_some(), health == Health::Damaged, "{name}: {:?}", rig.events);
         if let Some(text) = text {
-            assert!(text.contains("restore a backup"), "{name}: {text}");
+            assert!(text.contains("members resolve"), "{name}: {text}");
             assert!(text.contains("log.") || text.contains("snapshot") || text.contains("ends at"), "{name}: {text}");
             assert_eq!(before.names(Dir::Log), rig.store.names(Dir::Log), "{name}: no log file may be removed");
             let (mut store, (file, content)) = (rig.store, resolution_file(Resolution::Keep));

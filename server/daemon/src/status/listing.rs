@@ -9,8 +9,8 @@ use quorate_core::event::Role;
 use quorate_core::join::JoinStatus;
 use quorate_core::peer::Peer;
 
+use crate::advice::with_file_name;
 use crate::memory::Account;
-use crate::resolution::with_file_name;
 use crate::status::open_listings::{Key, ListingReader, OpenListings};
 use crate::status::peer::PeerStatusProvider;
 use crate::status::rows::{Listing, Rows, Subject};

@@ -8,9 +8,9 @@ use std::{fs, thread};
 
 use quorate_client::failure::{Failure, Outcome};
 use quorate_config::data_dir;
-use quorate_config::{Environment, ServerConfig, dynamic, load, stored};
+use quorate_config::{Environment, ServerConfig, load, stored};
 use quorate_core::config::Ensemble;
-use quorate_core::disk::{KEPT_DIR, resolution_file};
+use quorate_core::disk::KEPT_DIR;
 use quorate_core::event::Resolution;
 use quorate_core::ids::{Position, Sid};
 use quorate_core::join::stored_elsewhere;
@@ -44,6 +44,9 @@ fn check_choice(config: &ServerConfig, file: &Path, keep: Sid) -> Outcome {
         Some(ensemble) if !config.joins() && !ensemble.is_voter(keep) => {
             return Err(usage(format!("server {keep} is not a voter in {}", file.display())));
         }
+        Some(_) if config.peer.join.as_ref().is_some_and(|join| join.list.entry(keep).is_none()) => {
+            return Err(usage(format!("server {keep} is not in the list of {}", file.display())));
+        }
         Some(_) => {}
     }
     let (join, members) = (config.peer.join.clone(), stored::members(config).map_err(|e| e.to_string())?);
@@ -60,7 +63,10 @@ pub(super) fn run(file: &Path, keep: Option<Sid>, yes: bool, options: &Members) 
     let config = load(file, &Environment::of_process()).map_err(|e| usage(e.to_string()))?;
     let server = config.peer.sid;
     let (last_zxid, damage) = match quorate_inspect::last_recoverable_zxid(&config.data_dir, &config.data_log_dir) {
-        Ok((zxid, damage)) => (Some(zxid.to_string()), damage),
+        Ok((zxid, damage)) => {
+            let lost = stored::durable_zxid(&config).filter(|durable| *durable > zxid);
+            (Some(zxid.to_string()), damage.or(lost.map(|durable| format!("it had writes up to {durable}"))))
+        }
         Err(problem) => (None, Some(problem)),
     };
     let history =
@@ -105,7 +111,8 @@ pub(super) fn run(file: &Path, keep: Option<Sid>, yes: bool, options: &Members) 
     }
     if !options.json && !is_standalone {
         print_line(
-            "Empty, damaged and doubtful voters follow by themselves. Repeat this on each one that reports a conflict.",
+            "Empty, damaged and doubtful voters follow by themselves for ten minutes. An intact one with other or \
+             newer writes keeps them, and may lead: to give those up, stop it and run this command there too.",
         );
     }
     Ok(())
@@ -114,7 +121,7 @@ pub(super) fn run(file: &Path, keep: Option<Sid>, yes: bool, options: &Members) 
 /// Passes the decision to a running server.
 fn request(config: &ServerConfig, resolution: Resolution) -> Outcome {
     let (file, began, mut progress) = (stored::resolution_request(config), Instant::now(), Progress::start());
-    dynamic::replace(&file, &resolution_file(resolution).1).map_err(|e| e.to_string())?;
+    let _held = stored::request_resolution(config, resolution).map_err(|e| e.to_string())?;
     while file.exists() && began.elapsed() < REQUEST_TIMEOUT {
         progress.report_once("waiting for the server to take the decision".to_owned());
         thread::sleep(POLL_INTERVAL);
@@ -122,7 +129,8 @@ fn request(config: &ServerConfig, resolution: Resolution) -> Outcome {
     match fs::remove_file(&file) {
         Err(e) if e.kind() == ErrorKind::NotFound => Ok(()),
         Err(e) => Err(Failure::new(format!("{}: {e}", file.display()))),
-        Ok(()) => Err(Failure::new("the server has not taken the decision, so nothing was changed")
-            .hint("it already serves this history, or is still loading it; `quorate status` shows which")),
+        Ok(()) => Err(Failure::new("the server has not taken the decision, so nothing was changed").hint(
+            "it serves, or is still loading; `quorate status` shows which. To give up a serving history, stop it first",
+        )),
     }
 }

@@ -132,7 +132,9 @@ pub(super) fn plan(reports: &[&HistoryReport], chosen: Option<Sid>) -> Outcome<O
         };
         reports.iter().filter(|other| other.is_in_conflict() && ensemble.is_voter(other.server)).any(has)
     };
-    let is_member = |r: &HistoryReport| r.join.is_some() || ensemble.member(r.server).is_some() || is_other_side(r);
+    let follows = |r: &HistoryReport| r.in_quorum && Some(&r.members) == members;
+    let is_member =
+        |r: &HistoryReport| r.join.is_some() || ensemble.member(r.server).is_some() || follows(r) || is_other_side(r);
     if let Some(non_member) = reports.iter().find(|r| !is_member(r)) {
         return Err(Failure::new(format!("server {} is not a member of this ensemble", non_member.server))
             .hint("name only members with --admin"));

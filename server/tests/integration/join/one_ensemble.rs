@@ -9,7 +9,7 @@ use crate::support::{eventually, localhost, output_text, run_quorate, server_mod
 
 impl Cluster {
     /// Runs `quorate members` with the admin servers of all running servers. Returns its exit code and its output.
-    fn members(&self, words: &[&str]) -> (Option<i32>, String) {
+    pub(super) fn members(&self, words: &[&str]) -> (Option<i32>, String) {
         let admins: Vec<String> = self.running.values().map(|server| server.admin().to_string()).collect();
         let server = format!("127.0.0.1:{}", self.client_port(*self.running.keys().next().unwrap()));
         let target = ["--admin", &admins.join(","), "--server", &server, "--login", "super:secret"];

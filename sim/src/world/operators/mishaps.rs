@@ -93,6 +93,8 @@ pub(crate) struct Fleet {
     /// A voter of the main site that is down on purpose.
     stopped: Option<usize>,
     installed_size: usize,
+    /// Whether the main site has changed its members, so that a copy may not know them yet.
+    was_resized: bool,
     has_accidents: bool,
     /// The number of writes that had been sent at the last step.
     writes_at_step: u64,
@@ -126,6 +128,7 @@ impl Fleet {
             silent_until: None,
             stopped: None,
             installed_size: 0,
+            was_resized: false,
             has_accidents,
             writes_at_step: 0,
             is_trial: plan.has_trial,
@@ -160,7 +163,7 @@ impl Fleet {
     pub(crate) fn due(&self, mishap: &Mishap) -> Vec<usize> {
         let site = &self.sites[mishap.site];
         if mishap.site == 1 {
-            let has_same_voters = site.voters.len() == self.sites[0].voters.len();
+            let has_same_voters = site.voters.len() == self.sites[0].voters.len() && !self.was_resized;
             return if has_same_voters && !site.deployment.joins() { site.voters.clone() } else { Vec::new() };
         }
         let is_own = |n: &usize| {

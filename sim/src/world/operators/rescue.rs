@@ -13,13 +13,16 @@ use crate::spec::Fault;
 use crate::world::World;
 use crate::world::node::Node;
 
+/// A restart of the kept server ends the effect of a resolution.
+const MAX_RESOLUTIONS: u32 = 3;
+
 /// The operator's knowledge of the run, and the steps already taken.
 #[derive(Debug, Default)]
 pub(in crate::world) struct Rescuer {
     /// The highest committed zxid.
     committed: Zxid,
     has_initialised: bool,
-    has_resolved: bool,
+    resolutions: u32,
 }
 
 impl Rescuer {
@@ -70,8 +73,10 @@ impl World<'_> {
 
     /// Runs `quorate members resolve` for a voter that has all committed transactions, because the others cannot know.
     fn keep_complete_history(&mut self) -> bool {
-        let Some(n) = self.complete_voter().filter(|_| !self.operators.rescuer.has_resolved) else { return false };
-        self.operators.rescuer.has_resolved = true;
+        let Some(n) = self.complete_voter().filter(|_| self.operators.rescuer.resolutions < MAX_RESOLUTIONS) else {
+            return false;
+        };
+        self.operators.rescuer.resolutions += 1;
         let is_doubtful = |node: &Node| node.server().is_some_and(|it| it.history_status().health == Health::Doubtful);
         if self.nodes.iter().any(is_doubtful) {
             self.suspend_checks("an operator's resolution sets a copy aside");

@@ -177,6 +177,7 @@ impl Roles {
             Event::LinkClosed { link, remote: None, .. } if !link.is_accepted() => self.transferee = None,
             Event::RoleChanged { role, .. } => {
                 self.has_changed = true;
+                self.next_election.take_if(|_| role == Role::Recovering && cx.peer.join_status().is_some());
                 if role == Role::ReadOnly {
                     let looked = self.looking_since.take().map(|since| now - since);
                     let is_due = looked.is_none_or(|looked| looked >= read_only_delay(cx));

@@ -30,7 +30,7 @@ impl World<'_> {
         match step {
             Step::Install { site, deployment, size } => {
                 self.set_up_site(site, deployment, size);
-                self.fleet_mut().installed_size = size;
+                (self.fleet_mut().installed_size, self.fleet_mut().was_resized) = (size, false);
                 self.fleet().sites[site].voters.clone().into_iter().for_each(|n| self.start_with_new_file(n));
             }
             Step::Resize { voters, by_size } => self.resize_main_site(voters, by_size),
@@ -90,6 +90,7 @@ impl World<'_> {
 
     /// Starts the new servers. With server lines, each lists the present voters and itself.
     fn resize_main_site(&mut self, voters: Vec<usize>, by_size: bool) {
+        self.fleet_mut().was_resized = true;
         let site = &mut self.fleet_mut().sites[0];
         let present = std::mem::replace(&mut site.voters, voters.clone());
         site.is_resized_by_size = by_size;

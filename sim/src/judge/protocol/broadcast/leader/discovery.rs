@@ -282,11 +282,11 @@ impl Leader {
         }
     }
 
-    /// Returns whether some voters are empty, and those that cannot vouch for the history are a quorum.
+    /// Returns whether some voters are empty, and those that may have lost writes are a quorum.
     fn may_lose_writes(&self, cx: &Context<'_>) -> bool {
         let (servers, verifier) = (&self.discovery.servers, cx.peer.verifier());
-        let unvouched = Tally::of(verifier, |sid| servers.get(sid.0 as usize - 1).is_none_or(|it| !it.is_sound));
-        self.discovery.may_be_shared && servers.iter().any(|it| it.is_empty) && unvouched.is_quorum_of_either(verifier)
+        let unsound = Tally::of(verifier, |sid| servers.get(sid.0 as usize - 1).is_none_or(|it| !it.is_sound));
+        self.discovery.may_be_shared && servers.iter().any(|it| it.is_empty) && unsound.is_quorum_of_either(verifier)
     }
 
     /// Checks the epoch of a leader that has been waiting for a quorum to connect. It is 0 until one is chosen.
