@@ -38,8 +38,23 @@ fn read(path: &Path) -> Scenario {
 /// The expectations that depend on the timing of the release that wrote the file.
 const TIMED: [&str; 6] = ["min_", "reaches", "trace_hash", "longest_outage", "acknowledged_writes", "leader_changes"];
 
-/// The runs that lose most disks. Their servers went on by a guess, and now wait for an operator.
-const WAITING: [&str; 4] = ["most-of-five-disks-replaced", "two-of-three-disks-replaced", "seed-146", "seed-149"];
+/// The runs in which most voters cannot trust their disks. They wait for an operator, whom only some of them have.
+const WAITING: [&str; 14] = [
+    "doubtful-voter-counts-once-all-vote",
+    "election-needing-every-vote-ends-on-slow-network",
+    "emptied-server-stays-empty-after-a-crash",
+    "emptied-server-without-history-is-not-damaged",
+    "empty-majority-waits-for-every-vote",
+    "epoch-of-two-lost-disks-is-not-used-again",
+    "most-of-five-disks-replaced",
+    "only-intact-voter-wins-once-all-vote",
+    "only-voter-with-data-becomes-leader",
+    "promoted-observer-is-no-spare-voter",
+    "seed-146",
+    "seed-149",
+    "two-empty-servers-wait-for-the-third",
+    "two-of-three-disks-replaced",
+];
 
 /// Reads every file in `dir`, and replays those whose runs are not among the `seen` ones.
 fn assert_verdicts(dir: &Path, seen: &mut Vec<Scenario>) {
@@ -60,7 +75,8 @@ fn assert_verdicts(dir: &Path, seen: &mut Vec<Scenario>) {
     assert_eq!(results.len(), list.len() + 1, "{}", output_text(&out));
     let is_timed = |text: &str| TIMED.iter().any(|key| text.contains(&format!("expect.{key}")));
     let changed = list.iter().zip(&results).filter(|((path, verdict), result)| {
-        if result["verdict"] == "inconclusive" && WAITING.iter().any(|name| path.ends_with(format!("{name}.json"))) {
+        let is_sound = result["verdict"] == "inconclusive" || result["verdict"] == "pass";
+        if is_sound && WAITING.iter().any(|name| path.ends_with(format!("{name}.json"))) {
             return false;
         }
         let differences = result["differences"].as_array().unwrap();

@@ -143,7 +143,8 @@ impl Ballots {
         let members = peer.config().ensemble.as_ref().filter(|members| self.voters[n].version == Some(members.version));
         let may_lead = members.is_some_and(|members| weight_in(members, me) > 0);
         if may_lead && status.awaits.is_none() && !peer.config().knobs.has(Knob::ArbitraryVoteOrder) {
-            let is_same = status.health == Health::Damaged && history.1 == peer.logged_zxid();
+            let is_same =
+                status.health == Health::Damaged && peer.damaged_log_end().is_some_and(|end| end.1 == history.1);
             rulebook.require(
                 Rule::VoteCoversOwn,
                 is_same || history >= (status.current_epoch, peer.logged_zxid()),
