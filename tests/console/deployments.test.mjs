@@ -33,7 +33,7 @@ async function readsAndWrites(page, ensemble, isLive) {
 }
 
 it('works after an offline restore, whose zxids are too large for a number', async (test) => {
-  const ensemble = await start(test, 1);
+  const ensemble = await start(test, 1, 'quorate.console.writes=anyone');
   const [data, old] = ['data1', 'old'].map((name) => join(ensemble.dir, name));
   await ensemble.kill(1);
   renameSync(data, old);

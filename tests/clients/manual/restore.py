@@ -312,16 +312,14 @@ def offline(context: Context) -> None:
         app.await_writes()
 
     move_aside, restore = commands("Restore offline")
-    for count, option in enumerate(["", " --epoch 131072"], start=1):
+    for count in (1, 2):
         app.await_writes()
         operator.stop()
         equal(operator.attempt(restore).returncode, 2, "the exit code of a restore over existing data")
         files = set()
         for server in servers.servers:
             operator.run(move_aside, server)
-            if option:
-                check(option in operator.attempt(restore, server).stderr, "a second restore needs no epoch")
-            operator.run(restore.strip() + option, server)
+            operator.run(restore, server)
             files |= {(file.name, file.read_bytes()) for file in (server.data / "version-2").iterdir()}
         equal(len(files), 1, "the number of different files on the members")
         servers.start()

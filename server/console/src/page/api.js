@@ -28,7 +28,7 @@ export async function send(method, name, params = {}, { body, signal = AbortSign
 }
 
 /** Parses JSON. An integer that a number would round, such as a zxid after a restore, stays a string. */
-export const parse = (text) => JSON.parse(text, (_, value, /** @type {any} */ context = {}) => (value > Number.MAX_SAFE_INTEGER && context.source) || value);
+export const parse = (text) => JSON.parse(text, (_, value, /** @type {any} */ context = {}) => (typeof value === 'number' && value > Number.MAX_SAFE_INTEGER && context.source) || value);
 
 /** @param {string} name @param {Record<string, any>} [params] @param {AbortSignal} [signal] */
 export const get = async (name, params, signal) => parse(await (await send('GET', name, params, { signal })).text());
