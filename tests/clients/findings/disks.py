@@ -7,6 +7,7 @@ import json
 import re
 import shutil
 import struct
+import subprocess
 from pathlib import Path
 
 from kazoo.client import KazooClient
@@ -134,17 +135,9 @@ def watermark(server: Server) -> bytes:
     return (server.data / "quorate" / "watermark").read_bytes()
 
 
-def is_later_now(server: Server) -> bool:
-    """Whether a file that is made now has a later time than what the server wrote last: such times move in steps of milliseconds."""
-    probe = server.directory / "probe"
-    probe.unlink(missing_ok=True)
-    probe.touch()
-    return probe.stat().st_mtime_ns > (server.data / "quorate" / "watermark").stat().st_mtime_ns
-
-
 @test("findings.B4")
 def replaced_by_hand(context: Context) -> None:
-    """where version-2 was restored or wiped, what stands beside it gives way with one line in the log"""
+    """where version-2 was restored or wiped, what stands beside it gives way once the operator says so"""
     for count in (1, 3):
         servers = context.serving(count)
         first = servers.servers[0]
@@ -159,16 +152,16 @@ def replaced_by_hand(context: Context) -> None:
             until("the watermark to speak of what was written", lambda: watermark(server) != noted[server.sid])
         stop(servers)
         for server in servers.servers:
-            until("new files to be later than the server's last write", lambda: is_later_now(server))
             shutil.rmtree(server.data / "version-2")
             shutil.copytree(server.directory / "backup", server.data / "version-2")
+        subprocess.run([first.command[0], "members", "resolve", first.cfg, "--keep", "1", "--yes"], check=True)
         servers.start()
         equal((has(first, "/before"), has(first, "/behind")), (True, False), f"the backup is there, {count} servers")
         write(first, "/behind")
         stop(servers)
         for server in servers.servers:
-            equal(server.log_text().count("version-2 was replaced"), 1, f"lines about it of {server}")
             shutil.rmtree(server.data / "version-2")
+            (server.data / "initialize").touch()
         servers.start()
         equal((has(first, "/before"), has(first, "/behind")), (False, False), f"nothing is there, {count} servers")
         write(first, "/anew")
