@@ -186,7 +186,7 @@ impl Client {
     pub fn new(servers: usize, first: usize, session_timeout: Duration) -> Self {
         let (servers, wanted_ms) = (servers.max(1), session_timeout.as_millis().try_into().unwrap_or(i32::MAX));
         Self {
-            session: Session::new(SessionId::NONE),
+            session: Session::new(SessionId::NONE, [0; 16]),
             state: State::Waiting(0),
             servers,
             next_server: first % servers,

@@ -585,6 +585,9 @@ pub struct PeerConfig {
     pub knobs: Knobs,
     /// The seed for hash keys, random delays and other random choices.
     pub seed: u64,
+    /// Secret random bytes, from which a leader makes the key of session passwords.
+    #[serde(default)]
+    pub entropy: [u8; 16],
     /// Whether to report every step of every transaction as an event. The simulator's checks need these events; a real
     /// server does not.
     pub trace: bool,
@@ -616,6 +619,7 @@ impl Default for PeerConfig {
             join: None,
             knobs: Knobs::default(),
             seed: 0,
+            entropy: [0; 16],
             trace: false,
             audit: false,
             slow_request_ms: 1000,

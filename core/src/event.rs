@@ -129,6 +129,8 @@ pub enum AdminCommand {
     },
     /// Tells the server how many bytes its host holds for the admin server, or waits to get.
     AdminMemory(u64),
+    /// Has the leader give out the session passwords that ZooKeeper accepts, or with `false` secret ones again.
+    PrepareRollback(bool),
 }
 
 /// An operator's decision about the history of one server.

@@ -71,7 +71,8 @@ pub(crate) fn is_desired(sid: Sid, size: u32) -> bool {
 }
 
 /// Names servers in a message: `server 2`, or `servers 2, 3`.
-pub(crate) fn servers(sids: &[Sid]) -> String {
+#[must_use]
+pub fn servers(sids: &[Sid]) -> String {
     let ids: Vec<String> = sids.iter().map(Sid::to_string).collect();
     alloc::format!("server{} {}", if ids.len() == 1 { "" } else { "s" }, ids.join(", "))
 }

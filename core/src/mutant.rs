@@ -506,6 +506,8 @@ planted! {
     Q145 OutdatedLinesElect,
     /// An ensemble grows to almost twice its founder's list.
     Q146 EnsembleOutgrowsFounder,
+    /// The old session passwords stop working without a reconnection of the clients.
+    Q147 ClientsKeepOldPasswords,
 }
 
 /// The former name of [`Planted`].

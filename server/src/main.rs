@@ -8,6 +8,8 @@ use quorate_shell::{digest, may_stop, status, top, word};
 use quorate_support::exit::Exit;
 use quorate_support::logging::print_error;
 use quorate_support::output;
+use rustix::fs::Mode;
+use rustix::process::umask;
 
 fn main() -> ExitCode {
     let mut command = Command::from_arguments(std::env::args_os()).unwrap_or_else(|e| e.exit());
@@ -20,6 +22,10 @@ fn main() -> ExitCode {
     if matches!(command, Command::Backup(_) | Command::Restore(_)) {
         // If memory runs out, the kernel would otherwise kill the larger process, which is a server beside this one.
         let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
+    }
+    // These two write test data, and `dev` passes its mask on to the user's command.
+    if !matches!(command, Command::Dev(_) | Command::Sim(_)) {
+        close_new_files();
     }
     let exit = match &command {
         Command::Serve(options) => serve::serve(options).into(),
@@ -46,6 +52,14 @@ fn main() -> ExitCode {
         }
     };
     if exit == ExitCode::SUCCESS && output::is_output_lost() { Exit::Unexpected.into() } else { exit }
+}
+
+/// Closes the files that this process creates to other users. A mask that does so already may admit the group.
+fn close_new_files() {
+    let given = umask(Mode::RWXG | Mode::RWXO);
+    if given.contains(Mode::RWXO) {
+        umask(given);
+    }
 }
 
 /// Passes `java.security.krb5.conf` to the Kerberos library, which reads the path of its configuration only from the

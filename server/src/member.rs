@@ -104,7 +104,7 @@ pub(crate) fn build_supervised(
 ) -> io::Result<Member> {
     let settings = settings(&config, 1);
     let member = assemble(config.clone(), settings, listener, Arc::default(), Some(readiness), identity, identity)?;
-    quorate_daemon::resolution::await_requests(&config, member.query_client.fork())?;
+    quorate_daemon::requests::await_requests(&config, member.query_client.fork())?;
     Ok(Member(member))
 }
 

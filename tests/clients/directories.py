@@ -85,6 +85,8 @@ def turns(context: Context, kill: bool) -> None:
         if turn:
             same(dump(server), tree, f"turn {turn}, {kind}")
         for owner, root in owners:
+            # A client has this password after ZooKeeper has run, and after `members prepare-rollback`.
+            owner.session.password = wire.derived_password(owner.session.id)
             again = wire.Client(server.client_port, owner.session)
             equal(again.session.id, owner.session.id, "id of a session from a turn before")
             stat = again.call(wire.EXISTS, wire.read(f"{root}/mine")).stat()

@@ -145,6 +145,11 @@ class Server:
                 words, stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT, start_new_session=True
             )
 
+    def prepare_rollback(self) -> None:
+        """Gives the clients of a Quorate ensemble the session passwords that a Java server accepts."""
+        command = [self.command[self.command.index("serve") - 1], "members", "prepare-rollback", str(self.cfg)]
+        subprocess.run(command, check=True, capture_output=True)
+
     def freeze(self) -> None:
         """SIGSTOP, and waits until every thread of it has stopped. Only `thaw` and `kill9` help then."""
         from .harness import until

@@ -498,6 +498,8 @@ def replaced(server: Server, kind: str, servers: Ensemble) -> None:
     A Java server whose log has a hole would start without those transactions, so it begins anew (docs/migrating.md); one of
     ours finds the hole itself.
     """
+    if kind == "java" and all(each.kind == "quorate" for each in servers.servers):
+        server.prepare_rollback()
     complaint = server.stop()
     check(complaint is None, f"{complaint}")
     if (server.kind, kind) == ("java", "java") and LOGS_NO_MORE in server.log_text():

@@ -121,6 +121,15 @@ class Reply:
         return names
 
 
+def derived_password(session: int) -> bytes:
+    """The password that ZooKeeper gives a session: the first bytes of Java's `Random`."""
+    state, words = (session ^ 0xB3415C00 ^ 0x5DEECE66D) % 2**48, []
+    for _ in range(4):
+        state = (state * 0x5DEECE66D + 0xB) % 2**48
+        words.append(state >> 16)
+    return struct.pack("<4I", *words)
+
+
 @dataclass
 class Session:
     """What a client must know to take up its session elsewhere."""

@@ -10,7 +10,6 @@ use crate::error::ErrorCode;
 use crate::ids::{SessionId, Zxid};
 use crate::jute::Reader;
 use crate::wire::client::{ConnectRequest, ConnectResponse, EventKind, ReplyHeader, Request, WatcherEvent, xid};
-use crate::wire::password::password;
 
 /// A request that is waiting for its reply.
 #[derive(Debug)]
@@ -51,10 +50,10 @@ pub struct Session<T> {
 impl<T> Session<T> {
     /// Creates a session that resumes `id`, or a new one for [`SessionId::NONE`].
     #[must_use]
-    pub fn new(id: SessionId) -> Self {
+    pub fn new(id: SessionId, password: [u8; 16]) -> Self {
         Self {
             id,
-            password: if id == SessionId::NONE { [0; 16] } else { password(id) },
+            password,
             seen: Zxid::ZERO,
             xid: 0,
             pending: VecDeque::new(),

@@ -114,11 +114,11 @@ impl LogFile {
 
 /// A byte position in the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(super) struct LogPosition {
+pub struct LogPosition {
     /// The index of the log file.
-    pub(super) file: usize,
+    pub file: usize,
     /// The byte offset within that file.
-    pub(super) at: u64,
+    pub at: u64,
 }
 
 impl LogPosition {

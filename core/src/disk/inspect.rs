@@ -1,17 +1,15 @@
 //! Recovery's rules for file names and log integrity, for offline tools that inspect a server's files.
 
-use alloc::string::String;
-
 use bytes::Bytes;
 
-use super::epoch_ends::EpochEnds;
-use super::files::{LogFile, LogPosition, SnapFile};
-use super::scan::{LogScan, ScanParams, Verdict};
-use super::watermark;
+use super::files::{LogFile, SnapFile};
+use super::scan::{LogScan, ScanParams};
+use super::{Mark, StoredState};
 use crate::ids::Zxid;
 use crate::mutant::Mutants;
 
-pub use super::files::{RENAMED, renamed_log, renamed_snapshot};
+pub use super::files::{LogPosition, RENAMED, renamed_log, renamed_snapshot};
+pub use super::scan::{Tear, Verdict};
 
 /// The default for the largest record payload, in bytes, that a server searches for after a corrupt record.
 pub const SEARCH_PAYLOAD_MAX: usize = super::SEARCH_PAYLOAD_MAX;
@@ -29,31 +27,6 @@ pub fn snapshot_zxid(name: &str) -> Option<Zxid> {
     SnapFile::parse(name, 0).map(|file| file.zxid)
 }
 
-/// The verdict that recovery would reach on the log files passed to a [`LogCheck`].
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Finding {
-    /// The log is intact.
-    Whole,
-    /// The log has a torn tail after everything known to be durable. A server would truncate it.
-    Torn {
-        /// The index of the torn file.
-        file: usize,
-        /// The offset at which the file's valid data ends.
-        at: u64,
-        /// A description of the problem, including the file name.
-        what: String,
-        /// Whether the tail is only the beginning of one record, which therefore was never acknowledged.
-        interrupted: bool,
-    },
-    /// Durable data is missing or unreadable.
-    Damaged {
-        /// The file index and offset at which the valid data ends, if that is within a file.
-        place: Option<(usize, u64)>,
-        /// A description of the problem, including the file name.
-        what: String,
-    },
-}
-
 /// Checks log files by the rules that a server applies when it recovers from a snapshot.
 #[derive(Debug)]
 pub struct LogCheck {
@@ -65,23 +38,12 @@ pub struct LogCheck {
 
 impl LogCheck {
     /// Creates a check that skips records up to `base` and requires the next record to follow `base` directly.
-    /// `watermark` is the contents of `quorate/watermark`.
+    /// The log must also cover the `unreadable` snapshots, and what the `mark` and the `state` show to be durable.
     #[must_use]
-    pub fn new(base: Zxid, watermark: Option<&[u8]>) -> Self {
-        Self::with_unreadable(base, watermark, &[])
-    }
-
-    /// Like [`LogCheck::new`], if the snapshots at these zxids cannot be read. The log must then cover them.
-    #[must_use]
-    pub(crate) fn with_unreadable(base: Zxid, watermark: Option<&[u8]>, snapshots: &[Zxid]) -> Self {
-        Self::with_ends(base, watermark, snapshots, EpochEnds::default())
-    }
-
-    pub(super) fn with_ends(base: Zxid, watermark: Option<&[u8]>, snapshots: &[Zxid], ends: EpochEnds) -> Self {
-        let mark = watermark.and_then(watermark::read).map(|slot| slot.mark);
-        let (unread, mutants) = (snapshots.to_vec(), Mutants::default());
+    pub fn new(base: Zxid, unreadable: &[Zxid], mark: Option<Mark>, state: StoredState) -> Self {
+        let (ends, unread, mutants) = (state.0.ends, unreadable.to_vec(), Mutants::default());
         let scan = LogScan::new(ScanParams { base, mark, ends, unread, max: SEARCH_PAYLOAD_MAX, mutants });
-        Self { scan, files: 0, needed: snapshots.iter().copied().fold(base, Zxid::max) }
+        Self { scan, files: 0, needed: unreadable.iter().copied().fold(base, Zxid::max) }
     }
 
     /// Starts the next file, which is `length` bytes long. `newest` is set for the last file of the log.
@@ -106,7 +68,7 @@ impl LogCheck {
         drop(self.scan.take_rewrite());
     }
 
-    /// Returns whether corruption was found, so that further data cannot change the finding.
+    /// Returns whether corruption was found, so that further data cannot change the verdict.
     #[must_use]
     pub fn is_over(&self) -> bool {
         self.scan.is_over()
@@ -118,17 +80,9 @@ impl LogCheck {
         self.scan.last
     }
 
-    /// Returns the finding. Call this after all files have been fed.
+    /// Returns the verdict. Call this after all files have been fed.
     #[must_use]
-    pub fn finish(mut self) -> Finding {
-        let place = |place: LogPosition| (place.file, place.at);
-        match self.scan.finish(self.needed) {
-            Verdict::Whole => Finding::Whole,
-            Verdict::Torn(tear) => {
-                let (file, at) = place(tear.place);
-                Finding::Torn { file, at, what: tear.what, interrupted: tear.interrupted }
-            }
-            Verdict::Damaged(what, at) => Finding::Damaged { place: at.map(place), what },
-        }
+    pub fn finish(mut self) -> Verdict {
+        self.scan.finish(self.needed)
     }
 }

@@ -64,11 +64,12 @@ use io::{Ctx, Io, Job, LogJob, Task, TaskOutcome};
 pub use lineage::lineage_of_restored;
 pub(crate) use members::UnloggedMembers;
 pub use members::{MEMBERS_FILE, stored_members, with_forced_members};
-pub use offline::{StoredMark, StoredState, stored_ensemble, stored_lineage};
+pub use offline::{StoredState, stored_ensemble, stored_lineage};
 pub(crate) use preserve::KeptBecause;
 pub use preserve::{KEPT_DIR, purgeable_since};
-pub use resolution::{read_resolution_file, resolution_file};
+pub use resolution::resolution_file;
 pub use scrub::FileStatus;
+pub use watermark::Mark;
 
 /// Receives the snapshot and the log records that recovery reads.
 pub trait RecoverySink: SnapSink {
@@ -668,7 +669,7 @@ impl Disk {
             && let Some(steps) = self.stale.take()
         {
             self.cleaning = true;
-            let lower = self.mark.lower(watermark::Mark::default());
+            let lower = self.mark.lower(Mark::default());
             let task = Task::new(TaskOutcome::Cleaned).step(lower).steps(steps);
             let last = self.log.durable;
             self.files.logs.retain(|f| f.first <= last);

@@ -5,7 +5,6 @@ use alloc::vec::Vec;
 use crate::config::PeerConfig;
 use crate::disk::Disk;
 use crate::disk::epoch_ends::EpochEnds;
-use crate::disk::inspect::LogCheck;
 use crate::disk::state::{StateRecord, Trust};
 use crate::disk::watermark::{self, Mark, Watermark};
 use crate::event::DiskOp;
@@ -14,7 +13,7 @@ use crate::lineage::{EnsembleId, Lineage};
 
 /// The contents of `quorate/state`. The default stands for a missing or unreadable file.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct StoredState(StateRecord);
+pub struct StoredState(pub(super) StateRecord);
 
 impl StoredState {
     /// Decodes the file, unless it is corrupt.
@@ -59,12 +58,6 @@ impl StoredState {
         self.0.ends.0
     }
 
-    /// Like [`LogCheck::with_unreadable`], for logs that must also have the recorded ends of epochs.
-    #[must_use]
-    pub fn log_check(&self, base: Zxid, watermark: Option<&[u8]>, unreadable: &[Zxid]) -> LogCheck {
-        LogCheck::with_ends(base, watermark, unreadable, self.0.ends)
-    }
-
     /// Returns this state with both epochs raised to at least these values.
     #[must_use]
     pub fn with_epochs(self, accepted: Epoch, current: Epoch) -> Self {
@@ -94,36 +87,19 @@ impl StoredState {
     }
 }
 
-/// The contents of `quorate/watermark`.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct StoredMark {
-    /// The zxid in the name of the log file that holds the last durable record.
-    pub file: Zxid,
-    /// The zxid of the last durable record.
-    pub zxid: Zxid,
-    /// The offset at which that record ends.
-    pub offset: u64,
-    /// The checksum of that record.
-    pub sum: u32,
-    /// The zxid up to which transactions are known to be committed.
-    pub committed: Zxid,
-}
-
-impl StoredMark {
-    /// Decodes the file, unless both of its slots are corrupt.
+impl Mark {
+    /// Decodes `quorate/watermark`, unless both of its slots are corrupt.
     #[must_use]
     pub fn decode(file: &[u8]) -> Option<Self> {
-        let Mark { file, zxid, offset, sum, committed } = watermark::read(file)?.mark;
-        Some(Self { file, zxid, offset, sum, committed })
+        Some(watermark::read(file)?.mark)
     }
 
     /// Encodes a file that has this mark in both slots.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        let Self { file, zxid, offset, sum, committed } = *self;
         let (mut writer, mut bytes) = (Watermark::default(), Vec::new());
-        writer.committed(committed);
-        for op in writer.lower(Mark { file, zxid, offset, sum, committed }) {
+        writer.committed(self.committed);
+        for op in writer.lower(*self) {
             if let DiskOp::WriteAt(_, at, slot) = op {
                 let place = at as usize..at as usize + slot.len();
                 bytes.resize(bytes.len().max(place.end), 0);

@@ -1,4 +1,5 @@
-//! The file `quorate/lineage-provenance`: the ensemble's identity, and the branches of the history.
+//! The file `quorate/lineage-provenance`: the ensemble's identity, the branches of the history, and the key of session
+//! passwords.
 //!
 //! ZooKeeper and earlier versions change the history and leave this file alone. It is therefore rewritten at every
 //! start, and trusted only if nothing shows that other software has run since. Losing it only makes verdicts unknown,
@@ -19,9 +20,12 @@ use crate::event::{Dir, DiskOp, Lane, Outbox};
 use crate::ids::{Millis, Position, Zxid};
 use crate::jute::Put as _;
 use crate::lineage::{Identity, Lineage, Provenance, put_identity, put_position, read_identity, read_position};
+use crate::session::{PasswordStage, Passwords};
 
 const MAGIC: i32 = 0x5152_5056;
 const VERSION: i32 = 1;
+/// Starts the fields that format 2 appends. The header keeps version 1, so that earlier releases can read the file.
+const FORMAT_2: i32 = 2;
 
 /// The contents of the file.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -36,6 +40,7 @@ struct Stored {
     anchor: Position,
     of_tree: Option<Identity>,
     provenance: Provenance,
+    passwords: Passwords,
 }
 
 impl Stored {
@@ -47,6 +52,10 @@ impl Stored {
             put_position(out, self.anchor);
             put_identity(out, self.of_tree);
             self.provenance.encode(out);
+            if self.passwords != Passwords::default() {
+                out.put_i32(FORMAT_2);
+                self.passwords.encode(out);
+            }
         })
     }
 
@@ -61,7 +70,9 @@ impl Stored {
         let mut r = unframe_versioned(MAGIC, VERSION, bytes)?;
         let (ids, base) = ([r.i64().ok()?, r.i64().ok()?], (Zxid(r.i64().ok()?), r.i64().ok()? as u64));
         let (anchor, of_tree) = (read_position(&mut r)?, read_identity(&mut r)?);
-        Some(Self { ids, base, anchor, of_tree, provenance: Provenance::decode(&mut r)? })
+        let provenance = Provenance::decode(&mut r)?;
+        let passwords = if r.i32().is_ok() { Passwords::decode(&mut r)? } else { Passwords::default() };
+        Some(Self { ids, base, anchor, of_tree, provenance, passwords })
     }
 }
 
@@ -83,6 +94,7 @@ pub(super) struct ProvenanceFile {
     base: SnapshotId,
     /// Whether that snapshot is a restored backup.
     is_restored: bool,
+    passwords: Passwords,
 }
 
 impl Disk {
@@ -114,6 +126,7 @@ impl Disk {
         // snapshot may be equal to one of this server's.
         if let Some(log) = self.files.logs.last().filter(|log| log.first > loaded.0 && loaded.0 >= file.marked) {
             stored.provenance.doubt_to(log.first);
+            stored.passwords.stage = PasswordStage::Unknown;
         }
     }
 
@@ -156,8 +169,13 @@ impl Disk {
                 lineage.shares_epoch(stored.anchor) || (has_same_znode && !lineage.rules_out(stored.anchor));
             last > Zxid::ZERO && (file.is_current || (continues && !file.is_restored))
         };
+        // An ensemble has a key before it has a transaction.
+        let is_unused = last <= Zxid::ZERO && file.is_current;
+        let with_key = file.stored.as_ref().filter(|stored| is_unused || is_same_ensemble(stored));
+        let passwords = with_key.map(|stored| stored.passwords).unwrap_or_default();
         let stored = file.stored.take().filter(is_same_ensemble);
         let is_trusted = file.is_current && stored.is_some();
+        file.passwords = if file.is_current { passwords } else { passwords.in_stage(PasswordStage::Unknown) };
         let mut provenance = stored.map(|stored| stored.provenance).unwrap_or_default();
         if !is_trusted {
             provenance.doubt_to(last);
@@ -190,11 +208,29 @@ impl Disk {
             is_member && file.stored.as_ref().is_some_and(|old| !provenance.has_same_branches(&old.provenance));
         let (ids, provenance) = ([self.state.ids; 2], provenance.clone());
         let mut io = Io { out, jobs: &mut self.jobs };
-        file.stored.insert(Stored { ids, base: file.base, anchor, of_tree: of_tree(), provenance }).write(&mut io);
+        let (base, passwords) = (file.base, file.passwords);
+        file.stored.insert(Stored { ids, base, anchor, of_tree: of_tree(), provenance, passwords }).write(&mut io);
         if changes_branches {
             io.op(Lane::Log, DiskOp::FsyncDir(Dir::Side), Job::Unawaited);
         }
         changes_branches
+    }
+
+    pub(crate) const fn passwords(&self) -> Passwords {
+        self.provenance.passwords
+    }
+
+    /// Stores `passwords`. They are durable before any transaction that is appended later, such as that of a session
+    /// which gets one.
+    pub(crate) fn write_passwords(&mut self, passwords: Passwords, out: &mut Outbox) {
+        let file = &mut self.provenance;
+        file.passwords = passwords;
+        if let Some(stored) = file.stored.as_mut().filter(|stored| stored.passwords != passwords && !self.dead) {
+            let mut io = Io { out, jobs: &mut self.jobs };
+            stored.passwords = passwords;
+            stored.write(&mut io);
+            io.op(Lane::Log, DiskOp::FsyncDir(Dir::Side), Job::Unawaited);
+        }
     }
 }
 
@@ -217,8 +253,14 @@ mod tests {
         let mut provenance = Provenance::unrecorded(Some(STORED), Zxid::ZERO);
         provenance.branch_after(Zxid::new(1, 3));
         let anchor = history(Lineage::default(), "a", 1).last();
-        let stored =
-            Stored { ids: [1; 2], base: SnapshotId::default(), anchor, of_tree: Some(OLDEST_THEN), provenance };
+        let stored = Stored {
+            ids: [1; 2],
+            base: SnapshotId::default(),
+            anchor,
+            of_tree: Some(OLDEST_THEN),
+            provenance,
+            passwords: Passwords::default(),
+        };
         let mut disk = Disk::new(&PeerConfig::default());
         disk.provenance = ProvenanceFile { stored: Some(stored), is_current, ..ProvenanceFile::default() };
         if let Some(snapshot) = snapshot {
@@ -251,6 +293,18 @@ mod tests {
     }
 
     #[test]
+    fn format_2_stays_readable() {
+        let sample = include_bytes!("../../tests/vectors/side-files/lineage-provenance-2");
+        let stored = Stored::decode(sample).expect("a valid file");
+        assert_eq!(stored.passwords.stage, PasswordStage::Secret);
+        assert_eq!(
+            u128::from_be_bytes(stored.passwords.of(crate::ids::SessionId(1))),
+            0x60bf_b1b9_9479_c99a_6555_3da0_df07_9682
+        );
+        assert_eq!(stored.encode(), sample);
+    }
+
+    #[test]
     fn format_1_stays_readable_and_every_flipped_bit_is_detected() {
         let identity = Some(Identity::of_znode(Zxid::new(1, 2), 1_700_000_000_000));
         let mut provenance = Provenance::unrecorded(identity, Zxid::new(2, 0));
@@ -258,8 +312,14 @@ mod tests {
         provenance.push(Zxid::new(3, 5), b"first");
         provenance.branch_after(Zxid::new(3, 9));
         let anchor = Position { zxid: Zxid::new(3, 9), origin: Some(7) };
-        let stored =
-            Stored { ids: [1 << 41, 1 << 42], base: (Zxid::new(3, 4), 99), anchor, of_tree: identity, provenance };
+        let stored = Stored {
+            ids: [1 << 41, 1 << 42],
+            base: (Zxid::new(3, 4), 99),
+            anchor,
+            of_tree: identity,
+            provenance,
+            passwords: Passwords::default(),
+        };
         let sample = include_bytes!("../../tests/vectors/side-files/lineage-provenance-1");
         assert_eq!(stored.encode(), sample);
         assert_eq!(Stored::decode(sample), Some(stored));

@@ -107,13 +107,8 @@ pub(super) fn reconcile(
     match (file.epoch().max(record.epoch()), file, record) {
         (Some(known), ..) => Ok(Some(tmp.at_least(known))),
         (None, EpochValue::Absent, EpochValue::Absent) => Ok(None),
-        (None, ..) => {
-            if standalone {
-                Ok(None)
-            } else {
-                Err(UnknownEpoch)
-            }
-        }
+        (None, ..) if standalone => Ok(None),
+        (None, ..) => Err(UnknownEpoch),
     }
 }
 

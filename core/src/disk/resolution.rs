@@ -72,12 +72,6 @@ pub fn resolution_file(resolution: Resolution) -> (&'static str, Vec<u8>) {
     (name::RESOLUTION, encode(Stored::Pending(resolution)))
 }
 
-/// Returns the decision in a file of [`resolution_file`].
-#[must_use]
-pub fn read_resolution_file(bytes: &[u8]) -> Option<Resolution> {
-    if let Stored::Pending(resolution) = decode(bytes)? { Some(resolution) } else { None }
-}
-
 pub(super) fn write(stored: Stored) -> [Vec<DiskOp>; 2] {
     let (tmp, file) = (side(name::RESOLUTION_TMP), side(name::RESOLUTION));
     [write_small(&tmp, encode(stored)), vec![DiskOp::Rename(tmp, file), DiskOp::FsyncDir(Dir::Side)]]

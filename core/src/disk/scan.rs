@@ -21,17 +21,17 @@ use crate::wire::txnlog::{
 
 /// An invalid region at which a log file's valid records end.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(super) struct Tear {
+pub struct Tear {
     /// The position at which the invalid data starts.
-    pub(super) place: LogPosition,
+    pub place: LogPosition,
     /// The zxid in the name of the affected file.
     pub(super) first: Zxid,
     /// A description of the problem.
-    pub(super) what: String,
+    pub what: String,
     /// Whether a valid record follows in the same file.
     pub(super) within: bool,
     /// Whether the invalid data is only the beginning of one record, which therefore was never acknowledged.
-    pub(super) interrupted: bool,
+    pub interrupted: bool,
     /// Whether the file is not a log at all; see [`txnlog::is_foreign`].
     foreign: bool,
 }
@@ -49,7 +49,7 @@ struct Broken {
 
 /// The result of scanning the log.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Verdict {
+pub enum Verdict {
     /// The log is intact.
     Whole,
     /// The log has a torn tail after everything known to be durable. It is truncated at the tear.
@@ -60,7 +60,8 @@ pub(super) enum Verdict {
 
 impl Verdict {
     /// Returns where the valid data ends, if something invalid follows it.
-    pub(super) const fn valid_end(&self) -> Option<LogPosition> {
+    #[must_use]
+    pub const fn valid_end(&self) -> Option<LogPosition> {
         match self {
             Self::Whole => None,
             Self::Torn(tear) => Some(tear.place),
@@ -74,7 +75,7 @@ impl Verdict {
 pub(super) struct ScanParams {
     /// The zxid of the loaded snapshot. Records up to it are skipped.
     pub(super) base: Zxid,
-    /// The watermark, unless ZooKeeper has run on the directory or the files were replaced since it was written.
+    /// The watermark, unless ZooKeeper has run on the directory since it was written.
     pub(super) mark: Option<Mark>,
     /// The ends in the state record.
     pub(super) ends: EpochEnds,

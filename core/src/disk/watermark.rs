@@ -33,17 +33,17 @@ const SLOT_STRIDE: u64 = 512;
 
 /// The value of the watermark: the end of the durable part of the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Mark {
+pub struct Mark {
     /// The zxid in the name of the log file that holds the last durable record.
-    pub(super) file: Zxid,
+    pub file: Zxid,
     /// The zxid of the last durable record, or zero if no record is known to be durable.
-    pub(super) zxid: Zxid,
+    pub zxid: Zxid,
     /// The offset at which the last durable record ends in its file.
-    pub(super) offset: u64,
+    pub offset: u64,
     /// The checksum of the last durable record.
-    pub(super) sum: u32,
+    pub sum: u32,
     /// The zxid up to which transactions are known to be committed.
-    pub(super) committed: Zxid,
+    pub committed: Zxid,
 }
 
 fn encode(seq: i64, mark: &Mark) -> Vec<u8> {

@@ -78,6 +78,8 @@ const CONNECT_BACK_ROUND_TRIPS: Millis = 4;
 /// The limit on that wait in ms. A measured round trip can include a name lookup and lost packets, and a server that has
 /// a leader never connects back.
 const MAX_CONNECT_BACK_MS: Millis = 1000;
+/// After this many [`Remote::mute_closes`], a server is called only once in that time.
+const MAX_MUTE_CLOSES: u32 = 5;
 /// The maximum number of connected servers that are not in the configuration.
 const UNKNOWN_MAX: usize = 16;
 
@@ -94,6 +96,8 @@ struct Remote {
     round_trip: Millis,
     /// When to reconnect after the connection was lost while LOOKING, unless the other server does so first.
     redial_at: Option<Millis>,
+    /// How many connections in a row the server has closed without a byte, as when it rejects this one's certificate.
+    mute_closes: u32,
     /// Whether the last connection attempt failed and nothing has been received since.
     unreachable: bool,
     /// The number of consecutive connections that timed out without a message. Each one extends the next timeout.
@@ -501,8 +505,15 @@ impl Links {
                     remote.unreachable = failed;
                     // While LOOKING, reconnect to find out whether the server is down or only the connection was lost.
                     if ctx.own.state == VoterState::Looking && !failed {
-                        if sid > self.me {
-                            let wait = CONNECT_BACK_ROUND_TRIPS * remote.round_trip;
+                        remote.mute_closes = remote.mute_closes.saturating_add(u32::from(sid < self.me));
+                        if remote.mute_closes == MAX_MUTE_CLOSES {
+                            let text = alloc::format!("server {sid} closes each election connection; its log says why");
+                            ctx.out.event(Event::Warning(text));
+                        }
+                        let is_refused = remote.mute_closes >= MAX_MUTE_CLOSES;
+                        if sid > self.me || is_refused {
+                            let wait =
+                                if is_refused { Millis::MAX } else { CONNECT_BACK_ROUND_TRIPS * remote.round_trip };
                             let at = ctx.now.mono_ms + wait.clamp(CONNECT_BACK_MS, MAX_CONNECT_BACK_MS);
                             remote.redial_at = Some(at);
                             self.next = Some(self.next.map_or(at, |next| next.min(at)));
@@ -657,7 +668,7 @@ impl Links {
                     return Ok(len);
                 }
                 if let Some(remote) = self.remotes.get_mut(sid) {
-                    remote.heard_ms = ctx.now.mono_ms;
+                    (remote.heard_ms, remote.mute_closes) = (ctx.now.mono_ms, 0);
                     remote.unreachable = false;
                     remote.silences = 0;
                 }

@@ -67,7 +67,6 @@ pub struct Election {
     /// Whether `reconfigEnabled` is set, so that other servers may know a newer configuration.
     reconfig: bool,
     /// The newer configurations that other servers have sent.
-    #[serde(skip)]
     newer_configs: reconfig::NewerConfigs,
     /// The time until which an empty server waits for voters that are still loading their data.
     waits_for_loading_until: Option<Millis>,

@@ -5,6 +5,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use crate::config::{Configuration, Ensemble};
 use crate::election::fle::Reaction;
@@ -22,7 +23,7 @@ const MAX_UNCONFIRMED: usize = 8;
 
 /// Newer configurations received in notifications. A configuration is accepted only when it has been received twice:
 /// notifications have no checksum, and activating a corrupt configuration could split the ensemble permanently.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct NewerConfigs {
     unconfirmed: Vec<Bytes>,
     /// The newest configuration that was received twice.

@@ -128,6 +128,9 @@ pub(super) struct Conn {
     /// it hears of this connection.
     #[serde(default)]
     pub(super) shorter_timeout: Option<i32>,
+    /// Whether the handshake has given the client the secret password.
+    #[serde(default)]
+    pub(super) has_secret: bool,
     /// Whether the session is local, that is, known only to this server.
     pub(super) local: bool,
     /// Whether the session has moved to another server. If so, the next request closes this connection.
@@ -202,6 +205,7 @@ impl Conn {
             session: SessionId::NONE,
             timeout: 0,
             shorter_timeout: None,
+            has_secret: false,
             local: false,
             moved: false,
             login: SaslState::None,

@@ -4,6 +4,7 @@ use crate::error::CloseReason;
 use crate::front::conn::Stage;
 use crate::front::{Front, FrontCtx};
 use crate::hash::nth_random;
+use crate::mutant::plant;
 
 impl Front {
     /// Returns whether the server is about to stop and accepts no more sessions.
@@ -37,6 +38,14 @@ impl Front {
         slots.sort_by_cached_key(|slot| nth_random(seed, self.conns[*slot].link.0));
         slots.truncate(self.shed_count(percent));
         slots.into_iter().for_each(|slot| self.drain(slot, ctx));
+    }
+
+    /// Drains the connections whose clients need the password that a handshake gives out now.
+    pub(super) fn on_renew_passwords(&mut self, ctx: &mut FrontCtx<'_>) {
+        plant!(ctx.cfg.mutants, ClientsKeepOldPasswords => return);
+        let is_secret = self.passwords.stage.gives_secret();
+        let outdated = self.slots_where(|conn| conn.stage == Stage::Live && conn.has_secret != is_secret);
+        outdated.into_iter().for_each(|slot| self.drain(slot, ctx));
     }
 
     fn drain(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {

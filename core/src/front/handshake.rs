@@ -16,7 +16,6 @@ use crate::ids::{SessionId, Zxid};
 use crate::mutant::plant;
 use crate::wire::client::{ConnectRequest, ConnectResponse, frame_len, words};
 use crate::wire::opcode::Opcode;
-use crate::wire::password::password;
 
 /// The result of processing the first bytes of a connection.
 pub(super) enum FirstFrame {
@@ -141,12 +140,16 @@ impl Front {
         }
         let session = request.session;
         plant!(ctx.cfg.mutants, IdentitySurvivesConnection => self.inherit_identities(slot, session));
-        self.end_session(session, CloseReason::Replaced, ctx);
+        // ZooKeeper closes the session's connection first, so that anyone can disconnect any client.
+        let has_password = request.password.is_some_and(|password| self.passwords.accepts(session, password));
+        if has_password {
+            self.end_session(session, CloseReason::Replaced, ctx);
+        }
         if read_only && ctx.tree.sessions().contains_key(&session) {
             self.drop_conn(slot, CloseReason::Refused("a read-only server cannot resume a global session"), ctx);
             return false;
         }
-        if request.password != Some(&password(session)) {
+        if !has_password {
             return self.reject_expired(slot, request.read_only, ctx);
         }
         self.register(slot, session);
@@ -241,12 +244,13 @@ impl Front {
     fn serve(&mut self, slot: usize, read_only: Option<bool>, ctx: &mut FrontCtx<'_>) {
         let conn = &mut self.conns[slot];
         conn.stage = Stage::Live;
+        conn.has_secret = self.passwords.stage.gives_secret();
         conn.seen = ctx.tree.last_zxid();
         conn.replied_at = ctx.now.mono_ms;
         let response = ConnectResponse {
             timeout: conn.timeout,
             session: conn.session,
-            password: password(conn.session),
+            password: self.passwords.of(conn.session),
             read_only: read_only.map(|_| self.serving.is_some_and(|s| s.role == Role::ReadOnly)),
         };
         let bytes = ctx.out.send_with(conn.link, |out| response.encode_version(conn.xids.protocol_version(), out));

@@ -58,7 +58,7 @@ use crate::mutant::plant;
 use crate::request::QueuedRequest;
 use crate::request::lists::ChildListCache;
 use crate::sasl::{AuthFailures, NonceGenerator, Step};
-use crate::session::SessionIdGenerator;
+use crate::session::{Passwords, SessionIdGenerator};
 use crate::slots::Slots;
 use crate::tree::DataTree;
 use crate::watch::WatchManager;
@@ -167,6 +167,7 @@ pub struct Front {
     by_session: IdMap<i64, u32>,
     by_address: BTreeMap<IpAddr, usize>,
     serving: Option<ServeInfo>,
+    pub(crate) passwords: Passwords,
     hold: Option<Hold>,
     /// The last committed zxid, if the leader logs moves.
     moves_committed: Option<Zxid>,
@@ -223,6 +224,7 @@ impl Front {
             by_address: BTreeMap::new(),
             knobs,
             serving: None,
+            passwords: Passwords::default(),
             hold: None,
             moves_committed: None,
             shortest_silence_limit: None,

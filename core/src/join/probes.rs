@@ -79,6 +79,10 @@ impl Probes {
         &self.responses
     }
 
+    pub(crate) fn report(&self, sid: Sid) -> Option<&Report> {
+        self.responses.get(&sid)?.as_ref()
+    }
+
     pub(crate) fn on_refusal(&mut self, link: LinkId) {
         self.open.entry(link).and_modify(|probe| probe.is_refused = true);
     }

@@ -26,8 +26,12 @@ const FORMAT_3: i32 = 3;
 /// probe has ended.
 pub(crate) type Responses = BTreeMap<Sid, Option<Report>>;
 
+pub(crate) fn reports(responses: &Responses) -> impl Iterator<Item = (Sid, &Report)> {
+    responses.iter().filter_map(|(sid, report)| Some((*sid, report.as_ref()?)))
+}
+
 /// The state of a server.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Report {
     /// The line with which the server becomes a member. An older server without `--join` reports none.
     pub(crate) own: Option<Member>,
@@ -50,9 +54,10 @@ pub(crate) struct Report {
 }
 
 /// How far a server has come in finding its ensemble.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) enum Stage {
     /// The server is reading its disk.
+    #[default]
     Loading,
     /// The server has no configuration.
     Unconfigured,
@@ -174,17 +179,7 @@ impl Report {
             is_final: false,
             is_durable: false,
         };
-        Some(Self {
-            own: None,
-            settings: 0,
-            is_available: false,
-            has_history: true,
-            stage: Stage::Configured(known),
-            identity: None,
-            initial_size: None,
-            is_kept: false,
-            digest_error: None,
-        })
+        Some(Self { has_history: true, stage: Stage::Configured(known), ..Self::default() })
     }
 }
 

@@ -46,16 +46,8 @@ pub(crate) struct Progress<'a> {
     pub(crate) applicants: &'a BTreeMap<Sid, Applicant>,
     /// Returns whether the leader and its synced followers are a quorum of a configuration.
     pub(crate) has_quorum: &'a dyn Fn(&Ensemble) -> bool,
-    pub(crate) founder: Founder,
-}
-
-/// What a leader knows about the size with which the founder would found another ensemble.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Founder {
-    /// It would read the desired size.
-    ReadsSize,
-    Silent,
-    InitialSize(u32),
+    /// Why the founder's initial size does not allow the desired one, if it does not or is unknown.
+    pub(crate) danger: Option<Advice>,
 }
 
 /// Explains why an ensemble of `size` is not safe if its founder has this `initial` size.
@@ -112,12 +104,7 @@ pub(crate) fn decide(active: &Ensemble, size: u32, progress: &Progress<'_>) -> R
         return Resize::Wait(Advice::NoApplicants(missing));
     }
     let has_founder = active.is_voter(FOUNDER) || added.iter().any(|line| line.sid == FOUNDER);
-    let danger = match progress.founder {
-        Founder::ReadsSize => None,
-        Founder::Silent => Some(Advice::FounderSilent),
-        Founder::InitialSize(initial) => founds_again(initial, size),
-    };
-    if let Some(advice) = danger.filter(|_| has_founder && !added.is_empty()) {
+    if let Some(advice) = progress.danger.clone().filter(|_| has_founder && !added.is_empty()) {
         return Resize::Wait(advice);
     }
     let kept = active.members.iter().filter(|member| !is_surplus(member));

@@ -10,7 +10,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::advice::Advice;
-use super::report::{Known, Report, Responses, Stage, checksum};
+use super::report::{Known, Report, Responses, Stage, checksum, reports};
 use super::{FOUNDER, desired, is_desired, server_line};
 use crate::config::{Configuration, Ensemble, JoinOptions, MAX_SIZE};
 use crate::ids::Sid;
@@ -168,10 +168,6 @@ fn found(options: &JoinOptions, size: u32, responses: &Responses) -> Result<Ense
         _ => options.list.entry(sid).cloned(),
     };
     Ok(Ensemble { members: desired(size).filter_map(line).collect(), version: 0 })
-}
-
-fn reports(responses: &Responses) -> impl Iterator<Item = (Sid, &Report)> {
-    responses.iter().filter_map(|(sid, report)| Some((*sid, report.as_ref()?)))
 }
 
 fn configured(responses: &Responses) -> impl Iterator<Item = (Sid, &Report, &Known)> {

@@ -6,8 +6,9 @@ use alloc::string::{String, ToString as _};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use super::advice::Advice;
 use super::report::{Known, Report, Responses, Stage, checksum};
-use super::resize::{Applicant, Founder, Progress, Resize};
+use super::resize::{Applicant, Progress, Resize};
 use super::start::{Newcomer, Start};
 use super::{leave, resize, start};
 use crate::config::{Configuration, Ensemble, JoinOptions, Member, MemberList, SizeSource};
@@ -164,11 +165,11 @@ fn an_ensemble_at_other_addresses_is_not_joined() {
 
 /// Returns the voters that a leader proposes at tick 20, if each of `synced` has been in sync since the given tick.
 fn resized(voters: &[i64], size: u32, synced: &[(i64, Millis)], has_quorum: bool) -> Option<Vec<i64>> {
-    resized_with(Founder::ReadsSize, voters, size, synced, has_quorum)
+    resized_with(None, voters, size, synced, has_quorum)
 }
 
 fn resized_with(
-    founder: Founder,
+    danger: Option<Advice>,
     voters: &[i64],
     size: u32,
     synced: &[(i64, Millis)],
@@ -176,7 +177,7 @@ fn resized_with(
 ) -> Option<Vec<i64>> {
     let applicant = |(id, since): &(i64, Millis)| Applicant { line: line(*id), until: 99, synced_since: Some(*since) };
     let applicants: BTreeMap<Sid, Applicant> = synced.iter().map(|of| (Sid(of.0), applicant(of))).collect();
-    let progress = Progress { now: 20, tick_ms: 1, applicants: &applicants, has_quorum: &|_| has_quorum, founder };
+    let progress = Progress { now: 20, tick_ms: 1, applicants: &applicants, has_quorum: &|_| has_quorum, danger };
     match resize::decide(&members(voters, 5), size, &progress) {
         Resize::Propose(members) => Some(members.iter().map(|member| member.sid.0).collect()),
         Resize::Done | Resize::Wait(_) => None,
@@ -193,15 +194,19 @@ fn servers_are_added_together_once_they_have_stayed_in_sync() {
 
 #[test]
 fn an_ensemble_grows_only_if_its_founder_cannot_found_another() {
-    let grows = |founder, voters, size| resized_with(founder, voters, size, &[(2, 0), (3, 0), (4, 0), (5, 0)], true);
+    let grows = |danger, voters, size| resized_with(danger, voters, size, &[(2, 0), (3, 0), (4, 0), (5, 0)], true);
     for (initial, size, is_safe) in
         [(1, 2, false), (1, 3, false), (2, 2, true), (2, 3, false), (3, 5, false), (5, 5, true)]
     {
-        assert_eq!(grows(Founder::InitialSize(initial), &[1], size).is_some(), is_safe, "{initial} to {size}");
+        assert_eq!(grows(resize::founds_again(initial, size), &[1], size).is_some(), is_safe, "{initial} to {size}");
     }
-    assert_eq!(grows(Founder::Silent, &[1, 2, 3], 5), None);
-    assert_eq!(grows(Founder::Silent, &[2], 3), Some(Vec::from([2, 3])), "the founder gets no vote");
-    assert_eq!(grows(Founder::Silent, &[1, 2, 3, 4, 5], 3), Some(Vec::from([1, 2, 3])), "shrinking is safe");
+    assert_eq!(grows(Some(Advice::FounderSilent), &[1, 2, 3], 5), None);
+    assert_eq!(grows(Some(Advice::FounderSilent), &[2], 3), Some(Vec::from([2, 3])), "the founder gets no vote");
+    assert_eq!(
+        grows(Some(Advice::FounderSilent), &[1, 2, 3, 4, 5], 3),
+        Some(Vec::from([1, 2, 3])),
+        "shrinking is safe"
+    );
 }
 
 #[test]

@@ -5,7 +5,6 @@ use alloc::vec::Vec;
 
 use crate::event::{LinkEvent, Outbox, Port};
 use crate::ids::{LinkId, Now};
-use crate::join::probes::Probes;
 use crate::peer::Peer;
 use crate::quorum_auth::{AuthenticatedEvent, Ctx, QuorumAuth};
 use crate::sasl::Answer;
@@ -21,7 +20,7 @@ impl Peer {
     /// Handles a link event. A link to another server must authenticate before its events are passed on.
     pub(super) fn filter_link_event(&mut self, now: Now, link: LinkId, event: LinkEvent<'_>, out: &mut Outbox) {
         let is_new = matches!(event, LinkEvent::Opened { .. }) && self.quorum_auth.is_some();
-        let of_probe = is_new.then(|| self.probes_of(link).map(Probes::handshake)).flatten();
+        let of_probe = (is_new && self.probes.owns(link)).then(|| self.probes.handshake());
         let Some(auth) = &mut self.quorum_auth else { return self.on_link(now, link, event, out) };
         let mut passed = Vec::new();
         let mut ctx = Ctx { now, out, passed: &mut passed };
@@ -87,7 +86,7 @@ impl Peer {
 
     /// Returns whether the election, a probe or the learner still needs this outgoing connection.
     fn needs_link(&self, link: LinkId) -> bool {
-        self.probes_of(link).is_some()
+        self.probes.owns(link)
             || self.election.as_ref().is_some_and(|election| election.owns(link))
             || self.state.learner().is_some_and(|learner| learner.owns(link))
     }

@@ -17,14 +17,12 @@ use serde::{Deserialize, Serialize};
 use crate::config::{Configuration, Member, PeerConfig};
 use crate::event::{Event, Health, Outbox, Resolution};
 use crate::ids::{Millis, Now, Position, Sid};
-use crate::join::probes::Probes;
 use crate::join::report::{Report, Stage};
 use crate::join::servers;
 use crate::lineage::offer::Source;
 use crate::lineage::{Identity, Relation};
 use crate::mutant::plant;
 use crate::peer::Peer;
-use crate::peer::join::round_ms;
 use crate::peer::membership::Fact;
 use answers::{Answer, List};
 
@@ -48,10 +46,9 @@ impl Doubt {
     }
 }
 
-/// What a member has asked other servers, and what they have answered.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+/// What a member has found out about its right to lead.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Consent {
-    pub(super) probes: Probes,
     /// The server lines of the start, until the members change and the files follow. There are none with `--join`.
     pub(super) lines: Option<Arc<Configuration>>,
     /// Whether the members are beyond doubt, because the server has served with them or an operator has chosen them.
@@ -61,43 +58,28 @@ pub(super) struct Consent {
     /// The doubt with which the present election began, and whether the log has it.
     doubt: Option<Doubt>,
     report_at: Option<Millis>,
-    pub(super) next_round: Option<Millis>,
 }
 
 /// The time in ms after which a wait is logged, and after which that is repeated. Most end with the first answers.
 const REPORT_AFTER_MS: [Millis; 2] = [2000, 60_000];
 
 impl Consent {
-    /// Returns `None` for a standalone server.
-    pub(super) fn new(cfg: &PeerConfig) -> Option<Self> {
-        let (lines, joins_as) = (cfg.ensemble.clone()?, cfg.join.as_ref().map(|join| &join.own));
-        Some(Self {
-            probes: Probes::new(cfg, joins_as.or(lines.member(cfg.sid))),
-            lines: joins_as.is_none().then_some(lines),
-            is_given: false,
-            rivals: BTreeSet::new(),
-            doubt: None,
-            report_at: None,
-            next_round: None,
-        })
+    pub(super) fn new(cfg: &PeerConfig) -> Self {
+        Self { lines: cfg.ensemble.clone().filter(|_| cfg.join.is_none()), ..Self::default() }
     }
 
     pub(super) fn give(&mut self) {
         (self.is_given, self.doubt, self.report_at) = (true, None, None);
         self.rivals.clear();
     }
-
-    fn report(&self, sid: Sid) -> Option<&Report> {
-        self.probes.responses().get(&sid)?.as_ref()
-    }
 }
 
 impl Peer {
     /// Returns the voters that the operator's list asks for.
     fn listed_voters(&self) -> Vec<&Member> {
-        match (&self.joining, self.consent.as_ref().and_then(|consent| consent.lines.as_ref())) {
+        match (&self.joining, &self.consent.lines) {
             (Some(joining), _) => joining.desired().collect(),
-            (None, lines) => lines.into_iter().flat_map(|lines| lines.voters()).collect(),
+            (None, lines) => lines.iter().flat_map(|lines| lines.voters()).collect(),
         }
     }
 
@@ -112,10 +94,10 @@ impl Peer {
     }
 
     fn answers(&self) -> Vec<(Sid, Answer)> {
-        let (Some(consent), Some(active)) = (&self.consent, self.known_members()) else { return Vec::new() };
-        let answer = |sid: Sid| match consent.probes.responses().get(&sid) {
+        let Some(active) = self.known_members() else { return Vec::new() };
+        let answer = |sid: Sid| match self.probes.responses().get(&sid) {
             None => Answer::Awaited,
-            Some(None) if consent.probes.was_refused(sid) => Answer::NoServer,
+            Some(None) if self.probes.was_refused(sid) => Answer::NoServer,
             Some(None) => Answer::Silence,
             Some(Some(report)) => Answer::of(report, active, self.identity()),
         };
@@ -134,9 +116,9 @@ impl Peer {
     }
 
     pub(super) fn doubt(&self) -> Option<Doubt> {
-        let consent = self.consent.as_ref().filter(|_| self.known_members().is_some())?;
-        let is_open = !consent.is_given && !self.replica.disk.is_kept();
-        if is_open && !consent.rivals.is_empty() {
+        self.known_members()?;
+        let is_open = !self.consent.is_given && !self.replica.disk.is_kept();
+        if is_open && !self.consent.rivals.is_empty() {
             Some(Doubt::Rival)
         } else if is_open && self.membership.contradicted().is_some() {
             Some(Doubt::Lines)
@@ -147,44 +129,39 @@ impl Peer {
         }
     }
 
-    /// Returns the doubt with which an election begins, and starts to ask the servers that could end it.
-    pub(super) fn begin_doubt(&mut self, now: Now) -> Option<Doubt> {
+    /// Notes the doubt with which an election begins, and starts to ask the servers that could end it.
+    pub(super) fn begin_doubt(&mut self, now: Now) {
         let doubt = self.doubt();
-        let has_questions = doubt.is_some() || !self.questioned().is_empty();
-        let consent = self.consent.as_mut()?;
-        if core::mem::replace(&mut consent.doubt, doubt) != doubt {
-            consent.report_at = doubt.map(|_| now.mono_ms + REPORT_AFTER_MS[0]);
+        if core::mem::replace(&mut self.consent.doubt, doubt) != doubt {
+            self.consent.report_at = doubt.map(|_| now.mono_ms + REPORT_AFTER_MS[0]);
         }
-        consent.next_round = consent.next_round.or(has_questions.then_some(now.mono_ms));
-        doubt
+        if doubt.is_some() || !self.questioned().is_empty() {
+            self.next_round.get_or_insert(now.mono_ms);
+        }
     }
 
     /// Returns the election addresses of the servers whose answers this one needs, or that need its report.
-    fn questioned(&self) -> BTreeMap<Sid, Arc<str>> {
-        let (Some(consent), Some(active)) = (&self.consent, self.known_members()) else { return BTreeMap::new() };
+    pub(super) fn questioned(&self) -> BTreeMap<Sid, Arc<str>> {
+        let Some(active) = self.known_members() else { return BTreeMap::new() };
         let asks_all = self.replica.disk.is_kept() || (self.has_wrong_tree() && self.state.is_looking());
-        let voters = active.voters().filter(|voter| asks_all || consent.rivals.contains(&voter.sid));
+        let voters = active.voters().filter(|voter| asks_all || self.consent.rivals.contains(&voter.sid));
         let others = voters.chain(self.bypassed()).filter(|member| member.sid != self.replica.cfg.sid);
         others.map(|member| (member.sid, member.election_list())).collect()
     }
 
-    pub(super) fn run_consent_round(&mut self, now: Now, out: &mut Outbox) {
-        let targets = self.questioned();
-        let Some(consent) = &mut self.consent else { return };
-        consent.probes.run(&targets, now.mono_ms, out);
-        let is_open = consent.doubt.is_some() || !targets.is_empty() || !consent.probes.is_idle();
-        consent.next_round = is_open.then(|| now.mono_ms + round_ms(&self.replica.cfg));
-        if let Some(at) = consent.report_at.as_mut().filter(|at| **at <= now.mono_ms) {
+    /// Logs a wait that has lasted. Returns whether there is one.
+    pub(super) fn report_doubt(&mut self, now: Now, out: &mut Outbox) -> bool {
+        if let Some(at) = self.consent.report_at.as_mut().filter(|at| **at <= now.mono_ms) {
             *at = now.mono_ms + REPORT_AFTER_MS[1];
             self.doubt_obstacle().into_iter().for_each(|text| out.event(Event::Error(text)));
         }
-        self.review_answers(now, out);
+        self.consent.doubt.is_some()
     }
 
     /// Notes the rivals that the election has met. Returns whether that has ended the election.
     pub(super) fn note_rivals(&mut self, now: Now, out: &mut Outbox) -> bool {
         plant!(self.replica.cfg.mutants, OldVolumesVoteBesideALeader => return false);
-        let (Some(consent), Some(election)) = (&mut self.consent, &self.election) else { return false };
+        let (consent, Some(election)) = (&mut self.consent, &self.election) else { return false };
         let known = consent.rivals.len();
         consent.rivals.extend(election.rivals().filter(|_| !consent.is_given));
         consent.rivals.len() > known && self.review_doubt(now, out)
@@ -193,16 +170,16 @@ impl Peer {
     /// Acts on the latest answers.
     pub(super) fn review_answers(&mut self, now: Now, out: &mut Outbox) {
         let (identity, Some(active)) = (self.identity(), self.known_members().cloned()) else { return };
-        let Some(consent) = self.consent.as_mut().filter(|_| !self.state.is_recovering()) else { return };
+        if self.state.is_recovering() {
+            return;
+        }
         let is_harmless = |report: &Report| match &report.stage {
             Stage::Loading => false,
             Stage::Unconfigured | Stage::Foreign => true,
             Stage::Configured(_) => !report.is_foreign_to(identity),
         };
-        let Consent { rivals, probes, .. } = &mut **consent;
-        rivals.retain(|sid| {
-            active.is_voter(*sid) && !probes.responses().get(sid).is_some_and(|r| r.iter().any(is_harmless))
-        });
+        let probes = &self.probes;
+        self.consent.rivals.retain(|sid| active.is_voter(*sid) && !probes.report(*sid).is_some_and(is_harmless));
         let kin = probes.responses().values().flatten().filter(|report| report.relation(identity) == Relation::Kin);
         let newest = kin.filter_map(|report| Some(report.known()?.active.clone())).max_by_key(|it| it.version);
         if let Some(newer) = newest.filter(|newest| newest.version > active.version) {
@@ -232,10 +209,10 @@ impl Peer {
     /// Returns whether every voter's tree fails its digests in the same way. ZooKeeper does log wrong digests, and no
     /// disk is left that could have a better tree.
     fn all_voters_compute_this_tree(&self) -> bool {
-        let (Some(consent), Some(own)) = (&self.consent, self.digest_error()) else { return false };
+        let Some(own) = self.digest_error() else { return false };
         let agrees = |sid: &Sid| {
             plant!(self.replica.cfg.mutants, WrongTreeLeads => return true);
-            *sid == self.replica.cfg.sid || consent.report(*sid).is_some_and(|report| report.digest_error == Some(own))
+            *sid == self.replica.cfg.sid || self.probes.report(*sid).is_some_and(|it| it.digest_error == Some(own))
         };
         self.has_wrong_tree() && self.replica.verifier.voters().iter().all(agrees)
     }
@@ -249,7 +226,7 @@ impl Peer {
     /// Begins the election again if the doubt has changed. Returns whether it does.
     fn review_doubt(&mut self, now: Now, out: &mut Outbox) -> bool {
         let doubt = self.doubt();
-        if self.consent.as_ref().is_none_or(|consent| consent.doubt == doubt) {
+        if self.consent.doubt == doubt {
             false
         } else if self.state.is_looking() {
             self.restart_election(now, out);
@@ -286,8 +263,8 @@ impl Peer {
         }
         if self.health() != Health::Intact || self.doubt() == Some(Doubt::Lines) {
             self.resolve(now, Resolution::Follow { server: line.sid, committed: Position::default() }, out);
-        } else if let Some(consent) = self.consent.as_mut().filter(|_| !is_foreign) {
-            consent.is_given = true;
+        } else if !is_foreign {
+            self.consent.is_given = true;
         }
     }
 
@@ -303,9 +280,8 @@ impl Peer {
             }
         } else if self.replica.awaited_server().is_some() {
             let had_other_members = self.doubt().is_some() || !self.bypassed().is_empty();
-            let Some(consent) = &mut self.consent else { return };
-            consent.rivals.clear();
-            if let Some(lines) = consent.lines.clone().filter(|_| had_other_members) {
+            self.consent.rivals.clear();
+            if let Some(lines) = self.consent.lines.clone().filter(|_| had_other_members) {
                 // The stored members were set aside with their history.
                 self.observe(Fact::Joined(lines.with_version(0)), out);
             }
@@ -314,9 +290,9 @@ impl Peer {
 
     /// Returns whether the data of this server is known to be of another ensemble than that of a listed one.
     pub(super) fn meets_another_ensemble(&self) -> bool {
-        let Some(consent) = &self.consent else { return false };
         let serves_another = |report: &Report| report.is_serving() && report.is_foreign_to(self.identity());
-        !consent.rivals.is_empty() || self.bypassed().iter().filter_map(|it| consent.report(it.sid)).any(serves_another)
+        let mut listed = self.bypassed().into_iter().filter_map(|member| self.probes.report(member.sid));
+        !self.consent.rivals.is_empty() || listed.any(serves_another)
     }
 
     /// Returns the listed servers for which this one would wait after a restart, although it serves now.
@@ -338,7 +314,7 @@ impl Peer {
                 "two ensembles: the data directory has {} as a member, but there it leads another ensemble. If this \
                  volume is left from an earlier installation, start this server with an empty one. If that volume is, \
                  start that server with its own or an empty one",
-                servers(&self.consent.as_ref()?.rivals.iter().copied().collect::<Vec<_>>())
+                servers(&self.consent.rivals.iter().copied().collect::<Vec<_>>())
             ),
             Doubt::Lines => format!(
                 "the voters in the data directory are {}, none at an address of the server lines, which have {}. \

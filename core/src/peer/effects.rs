@@ -3,12 +3,14 @@
 use crate::event::{Action, Outbox};
 use crate::front::{FrontEffect, SyncCaller};
 use crate::ids::{LinkId, Now};
+use crate::jute::Reader;
 use crate::mutant::plant;
 use crate::peer::clients::Clients;
 use crate::peer::membership::Fact;
 use crate::peer::timers::Timer;
 use crate::peer::{Peer, State};
 use crate::request::ClientRequest;
+use crate::session::Passwords;
 use crate::wire::opcode::WriteOp;
 use crate::wire::packet::ForwardedRequest;
 use crate::zab::leader::confirm::SyncOrigin;
@@ -130,7 +132,15 @@ impl Peer {
             Effect::StepDown(reason) => self.step_down(now, reason, out),
             Effect::Established => self.on_established(now, out),
             Effect::UpToDate => self.on_up_to_date(now, out),
-            Effect::EpochKnown(epoch) => self.on_epoch_known(epoch),
+            Effect::EpochKnown(epoch) => {
+                self.on_epoch_known(epoch);
+                self.review_passwords(now, false, out);
+            }
+            Effect::PasswordNews(news) => self.on_password_news(now, news, out),
+            Effect::Passwords(data) => {
+                let passwords = Passwords::decode(&mut Reader::new(&data));
+                passwords.into_iter().for_each(|passwords| self.set_passwords(now, passwords, out));
+            }
             Effect::Conflict(conflict) => {
                 self.standoff.on_conflict(conflict, &mut self.backoff, &mut replica.ctx(now, out))
             }

@@ -14,26 +14,19 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::{Configuration, Ensemble, JoinOptions, MAX_SIZE, Member, PeerConfig, SizeSource};
-use crate::event::{Event, JoinEvent, LinkEvent, Outbox, Role};
+use crate::config::{Configuration, Ensemble, JoinOptions, MAX_SIZE, Member, SizeSource};
+use crate::event::{Event, JoinEvent, Outbox, Role};
 use crate::ids::{LinkId, Millis, Now, Sid};
 use crate::join::advice::Advice;
-use crate::join::probes::{Probes, is_probe};
+use crate::join::probes::Probes;
 use crate::join::report::{Known, Report, Stage, checksum};
-use crate::join::resize::{Applicant, Founder, Progress, Resize};
+use crate::join::resize::{Applicant, Progress, Resize};
 use crate::join::{FOUNDER, SIZE_NODE, desired, is_desired, leave, resize, start};
 use crate::mutant::plant;
 use crate::peer::consent::Doubt;
 use crate::peer::membership::Fact;
 use crate::peer::{Peer, Shutdown, State};
 use crate::zab::leader::Leader;
-
-/// The longest time in ms between two rounds of probes and decisions. With short ticks it is half a tick.
-const MAX_ROUND_MS: Millis = 500;
-
-pub(super) fn round_ms(cfg: &PeerConfig) -> Millis {
-    (cfg.timing.tick_ms / 2).clamp(1, MAX_ROUND_MS)
-}
 
 /// Whether a server knows its ensemble.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -59,7 +52,6 @@ enum Leaving {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Joining {
     options: JoinOptions,
-    pub(super) probes: Probes,
     members: Members,
     /// The last size that could be read.
     size: Option<u32>,
@@ -79,13 +71,11 @@ pub(super) struct Joining {
     /// On a leader: the connection on which the founder followed when it was probed.
     founder_link: Option<LinkId>,
     advice: Option<Advice>,
-    pub(super) next_round: Millis,
 }
 
 impl Joining {
-    pub(super) fn new(cfg: &PeerConfig, options: JoinOptions, now: Now) -> Self {
+    pub(super) fn new(options: JoinOptions, now: Now) -> Self {
         Self {
-            probes: Probes::new(cfg, Some(&options.own)),
             options,
             members: Members::Unknown,
             size: None,
@@ -98,7 +88,6 @@ impl Joining {
             founder_size: None,
             founder_link: None,
             advice: None,
-            next_round: now.mono_ms,
         }
     }
 
@@ -111,12 +100,9 @@ impl Joining {
         if let SizeSource::Replicated { initial } = self.options.size { Some(initial) } else { None }
     }
 
-    /// Returns what a leader knows about the founder's initial size.
-    fn founder(&self) -> Founder {
-        let Some(own) = self.initial_size() else { return Founder::ReadsSize };
-        let reported = || self.probes.responses().get(&FOUNDER)?.as_ref()?.initial_size;
-        let initial = if self.options.own.sid == FOUNDER { Some(own) } else { reported() };
-        initial.map_or(Founder::Silent, Founder::InitialSize)
+    /// Returns the size with which the founder would found another ensemble, if it has said so.
+    fn size_of_founder(&self, probes: &Probes) -> Option<u32> {
+        if self.options.own.sid == FOUNDER { self.initial_size() } else { probes.report(FOUNDER)?.initial_size }
     }
 
     /// Returns the listed servers within the size that the operator has given. A size in the tree does not count, because
@@ -142,7 +128,7 @@ impl Joining {
     }
 
     /// Records a read of the size. `Ok(None)` means that none is set.
-    fn set_size(&mut self, read: Result<Option<u32>, String>, out: &mut Outbox) {
+    fn set_size(&mut self, read: Result<Option<u32>, String>, probes: &mut Probes, out: &mut Outbox) {
         let was_above = self.exceeded_size().is_some();
         let error = match read {
             Ok(Some(size)) if size > MAX_SIZE => Some(format!("{size} is too large; expected at most {MAX_SIZE}")),
@@ -158,42 +144,14 @@ impl Joining {
         self.size_error = error;
         if was_above != self.exceeded_size().is_some() {
             // Only a response that follows this server's own report can confirm its removal.
-            self.probes.forget(|_| true, out);
+            probes.forget(|_| true, out);
             self.removed_in = None;
         }
     }
 }
 
 impl Peer {
-    /// Handles a link event if it belongs to a probe. Returns whether it did.
-    pub(super) fn on_probe_link(&mut self, now: Now, link: LinkId, event: &LinkEvent<'_>, out: &mut Outbox) -> bool {
-        let (Some(consent), Some(election)) = (&mut self.consent, &mut self.election) else { return false };
-        if let LinkEvent::Bytes(bytes) = event
-            && let Some(earlier) = election.release(link, |earlier| is_probe(earlier, bytes))
-        {
-            consent.probes.accept(link, earlier, now.mono_ms, out);
-            consent.next_round.get_or_insert(now.mono_ms + round_ms(&self.replica.cfg));
-        } else if self.probes_of(link).is_none() {
-            return false;
-        }
-        let own = self.own_report();
-        let mut all =
-            self.consent.iter_mut().map(|it| &mut it.probes).chain(self.joining.iter_mut().map(|it| &mut it.probes));
-        if let Some(report) = all.find(|probes| probes.owns(link)).and_then(|it| it.on_link(link, event, &own, out)) {
-            self.on_question(now, &report, out);
-            self.on_probed(now, report, out);
-        }
-        self.review_answers(now, out);
-        self.act_on_responses(now, out);
-        true
-    }
-
-    pub(super) fn probes_of(&self, link: LinkId) -> Option<&Probes> {
-        let all = self.consent.iter().map(|it| &it.probes).chain(self.joining.iter().map(|it| &it.probes));
-        all.into_iter().find(|probes| probes.owns(link))
-    }
-
-    fn own_report(&self) -> Report {
+    pub(super) fn own_report(&self) -> Report {
         let joining = self.joining.as_deref();
         let stage = match (joining.map(|joining| &joining.members), self.known_members()) {
             _ if self.state.is_recovering() => Stage::Loading,
@@ -227,7 +185,7 @@ impl Peer {
     }
 
     /// Takes note of the report of a server that has probed this one.
-    fn on_probed(&mut self, now: Now, report: Report, out: &mut Outbox) {
+    pub(super) fn on_probed(&mut self, now: Now, report: Report, out: &mut Outbox) {
         let (is_leader, timing) = (self.role() == Role::Leading, &self.replica.cfg.timing);
         let (is_foreign, until) =
             (report.is_foreign_to(self.identity()), now.mono_ms + timing.tick_ms * timing.sync_limit);
@@ -239,7 +197,7 @@ impl Peer {
         {
             return;
         }
-        let is_call = report.known().is_some() && !joining.probes.responses().contains_key(&sid);
+        let is_call = report.known().is_some() && !self.probes.responses().contains_key(&sid);
         // A probe may be older than this server's own report, so it must not confirm a removal.
         let withdraws = !report.is_available && joining.exceeded_size().is_none();
         let earlier = joining.applicants.remove(&sid).filter(|earlier| earlier.line == line);
@@ -254,14 +212,14 @@ impl Peer {
         } else if joining.members == Members::Unknown && (withdraws || (is_call && report.has_history)) {
             // The sender may stop on this server's response, so its earlier offer must not found an ensemble. Or it
             // belongs to an ensemble that this server's list does not cover.
-            joining.probes.replace(sid, report, out);
+            self.probes.replace(sid, report, out);
         }
     }
 
     /// Handles [`AdminCommand::DesiredSize`](crate::event::AdminCommand::DesiredSize).
     pub(super) fn on_desired_size(&mut self, now: Now, read: Result<u32, String>, out: &mut Outbox) {
         if let Some(joining) = self.joining.as_mut().filter(|joining| joining.options.size == SizeSource::External) {
-            joining.set_size(read.map(Some), out);
+            joining.set_size(read.map(Some), &mut self.probes, out);
             self.review_answers(now, out);
             self.act_on_responses(now, out);
         }
@@ -274,38 +232,31 @@ impl Peer {
         plant!(self.replica.cfg.mutants, RemovalOnStop => if self.may_resize() {
             self.remove_itself(now, out);
         });
-        self.run_join_round(now, out);
+        self.run_round(now, out);
     }
 
-    /// Reads the replicated size, takes the decisions that are due, and probes the servers that they depend on.
-    pub(super) fn run_join_round(&mut self, now: Now, out: &mut Outbox) {
+    /// Reads the replicated size, and takes the decisions that are due.
+    pub(super) fn review_membership(&mut self, now: Now, out: &mut Outbox) {
         let is_serving = self.serves_with_leader();
         let Some(joining) = &mut self.joining else { return };
-        joining.next_round = now.mono_ms + round_ms(&self.replica.cfg);
         joining.foreign_callers.retain(|_, (_, until)| *until > now.mono_ms);
         if is_serving || self.state.is_recovering() {
             joining.served_ms = now.mono_ms;
         }
         if let (SizeSource::Replicated { initial }, false) = (joining.options.size, self.state.is_recovering()) {
             let stored = self.replica.tree.node(SIZE_NODE).map(|node| parse_size(node.data().unwrap_or_default()));
-            joining.set_size(
-                if joining.members == Members::Known { stored.unwrap_or(Ok(None)) } else { Ok(Some(initial)) },
-                out,
-            );
+            let read = if joining.members == Members::Known { stored.unwrap_or(Ok(None)) } else { Ok(Some(initial)) };
+            joining.set_size(read, &mut self.probes, out);
         }
         if let Some(active) = self.known_members().filter(|_| is_serving) {
             // The identity may have come from the leader, or from the first znode.
             self.replica.store_active_members(active.text().clone(), out);
             self.brief_election(out);
         }
-        if self.consent.as_ref().is_some_and(|consent| consent.next_round.is_none()) {
-            self.run_consent_round(now, out);
-        }
         let of_start = self.act_on_responses(now, out);
         let of_resize = self.resize(now, out);
-        let (targets, advice) = (self.probe_targets(), self.current_advice(now, of_start.or(of_resize)));
+        let advice = self.current_advice(now, of_start.or(of_resize));
         let Some(joining) = &mut self.joining else { return };
-        joining.probes.run(&targets, now.mono_ms, out);
         if let Some(advice) = advice.as_ref().filter(|_| advice != joining.advice) {
             out.event(Event::Join(JoinEvent::Waiting(advice.to_string())));
         }
@@ -313,17 +264,17 @@ impl Peer {
     }
 
     /// Returns the election addresses of the servers whose reports this server needs, or that need its report.
-    fn probe_targets(&self) -> BTreeMap<Sid, Arc<str>> {
+    pub(super) fn probe_targets(&self) -> BTreeMap<Sid, Arc<str>> {
         let (me, mut targets) = (self.replica.cfg.sid, BTreeMap::new());
         let Some(joining) = self.joining.as_ref().filter(|_| self.takes_decisions()) else { return targets };
         let active = self.known_members();
         if active.is_none() || (joining.exceeded_size().is_some() && joining.removed_in.is_none()) {
-            let reported = joining.probes.responses().values().flatten().filter_map(|r| Some(&r.known()?.active));
+            let reported = self.probes.responses().values().flatten().filter_map(|r| Some(&r.known()?.active));
             let voters = reported.chain(active).flat_map(|members| members.voters());
             targets.extend(voters.filter(|voter| voter.sid != me).map(|voter| (voter.sid, voter.election_list())));
         }
         match (active, self.state.learner()) {
-            (None, _) => targets.extend(start::targets(&joining.options, joining.size, joining.probes.responses())),
+            (None, _) => targets.extend(start::targets(&joining.options, joining.size, self.probes.responses())),
             (Some(active), Some(learner)) if joining.has_application(active) => {
                 targets.extend(active.member(learner.leader).map(|leader| (leader.sid, leader.election_list())));
             }
@@ -359,9 +310,9 @@ impl Peer {
         let link = founder_link(&leader.zab);
         if core::mem::replace(&mut joining.founder_link, link) != link && link.is_some() {
             // The founder may have restarted with another list.
-            joining.probes.forget(|sid| sid == FOUNDER, out);
+            self.probes.forget(|sid| sid == FOUNDER, out);
         }
-        if let Founder::InitialSize(initial) = joining.founder() {
+        if let Some(initial) = joining.size_of_founder(&self.probes) {
             joining.founder_size = Some((link, initial));
         }
         let initial = joining.initial_size().map(|own| joining.founder_size.map_or(own, |(_, initial)| initial));
@@ -374,7 +325,7 @@ impl Peer {
     }
 
     /// Takes the decisions that depend on probes. Returns why the server still has no configuration, if it waits.
-    fn act_on_responses(&mut self, now: Now, out: &mut Outbox) -> Option<Advice> {
+    pub(super) fn act_on_responses(&mut self, now: Now, out: &mut Outbox) -> Option<Advice> {
         self.limit_voters(out);
         self.review_removal(out);
         self.find_members(now, out)
@@ -392,7 +343,7 @@ impl Peer {
             joining.exceeded_size().filter(|_| !is_outsider && !matches!(joining.members, Members::Elsewhere { .. }));
         if let Some(size) = above.filter(|_| joining.removed_in.is_none() && !self.state.is_recovering()) {
             let own = active.as_ref().map(|active| active.version);
-            joining.removed_in = leave::confirmed_removal(me, own, identity, size, joining.probes.responses(), mutants);
+            joining.removed_in = leave::confirmed_removal(me, own, identity, size, self.probes.responses(), mutants);
         }
         if joining.leaving == Leaving::Requested && (above.is_none() || joining.removed_in.is_some()) {
             joining.leaving = Leaving::Granted;
@@ -428,19 +379,17 @@ impl Peer {
             return None;
         }
         let size = joining.usable_size()?;
-        let founder = joining.founder();
-        plant!(self.replica.cfg.mutants, FounderIsForgotten => let founder = Founder::ReadsSize);
-        plant!(self.replica.cfg.mutants, EnsembleOutgrowsFounder => let founder = match founder {
-            Founder::InitialSize(size) => Founder::InitialSize(2 * size - 1),
-            other => other,
-        });
+        let initial = joining.size_of_founder(&self.probes);
+        plant!(self.replica.cfg.mutants, EnsembleOutgrowsFounder => let initial = initial.map(|size| 2 * size - 1));
+        let danger = initial.map_or(Some(Advice::FounderSilent), |initial| resize::founds_again(initial, size));
+        plant!(self.replica.cfg.mutants, FounderIsForgotten => let danger = None);
         let ctx = &self.replica.ctx(now, out);
         let progress = Progress {
             now: now.mono_ms,
             tick_ms: ctx.cfg.timing.tick_ms,
             applicants: &joining.applicants,
             has_quorum: &|members| zab.is_synced_with(members, ctx),
-            founder,
+            danger: danger.filter(|_| joining.initial_size().is_some()),
         };
         match resize::decide(active, size, &progress) {
             Resize::Done => {}

@@ -17,6 +17,7 @@ use crate::ids::{LinkId, Millis, SessionId, Sid, Zxid};
 use crate::knob::Knob;
 use crate::mutant::plant;
 use crate::peer::clients::Clients;
+use crate::peer::passwords::PasswordTerm;
 use crate::peer::reaper::Reaper;
 use crate::request::ClientRequest;
 use crate::request::prepare::{MembershipState, Outcome, Preparer};
@@ -36,6 +37,7 @@ pub(super) struct LeaderState {
     pub(super) prepare: Preparer,
     pub(super) tracker: SessionTracker,
     pub(super) reaper: Reaper,
+    pub(super) passwords: PasswordTerm,
     /// The move records of the resumed sessions that have not been answered yet, each with the link to answer on.
     pub(super) moves: BTreeSet<(LinkId, SessionId, Zxid)>,
     /// The buffer in which a transaction is encoded before it is copied into a shared `Bytes`.
@@ -50,6 +52,7 @@ impl LeaderState {
             prepare: Preparer::new(ctx.cfg, ctx.tree),
             tracker: new_tracker(ctx.cfg),
             reaper: Reaper::new(),
+            passwords: PasswordTerm::default(),
             moves: BTreeSet::new(),
             record: Cache::default(),
         }

@@ -31,9 +31,11 @@ pub(crate) mod long_requests;
 pub(crate) mod membership;
 mod memory;
 mod own_syncs;
+mod passwords;
 #[cfg(feature = "mutants")]
 mod planted;
 mod pre_vote;
+mod probing;
 mod reaper;
 mod reconfig;
 mod replica;
@@ -57,9 +59,11 @@ use crate::election::Election;
 use crate::error::CloseReason;
 use crate::event::{Action, AdminCommand, Event, Input, LinkEvent, Outbox, Port, Role};
 use crate::ids::{Epoch, LinkId, Millis, Now, Sid};
+use crate::join::probes::Probes;
 use crate::quorum_auth::QuorumAuth;
 use crate::tree::Applied;
 use crate::zab::BroadcastStats;
+use crate::zab::PasswordNews;
 use crate::zab::leader::{Mode, ProposalSizes};
 pub use account::MemoryAccount;
 use backoff::Backoff;
@@ -111,7 +115,10 @@ pub struct Peer {
     /// The checksum of the address that this server was started with, whatever its members say since.
     listed_address: Option<u32>,
     joining: Option<Box<Joining>>,
-    consent: Option<Box<Consent>>,
+    consent: Box<Consent>,
+    probes: Box<Probes>,
+    /// When the next round of probes and decisions is due.
+    next_round: Option<Millis>,
     election: Option<Election>,
     quorum_auth: Option<QuorumAuth>,
     shutdown: Shutdown,
@@ -148,8 +155,10 @@ impl Peer {
             membership: Membership::new(cfg, cfg.join.is_some()),
             listed_address: own.and_then(Member::address_checksum),
             election: cfg.ensemble.is_some().then(|| Election::new(cfg, &replica.verifier)),
-            joining: cfg.join.clone().map(|join| Box::new(Joining::new(cfg, join, now))),
-            consent: Consent::new(cfg).map(Box::new),
+            joining: cfg.join.clone().map(|join| Box::new(Joining::new(join, now))),
+            consent: Box::new(Consent::new(cfg)),
+            probes: Box::new(Probes::new(cfg, own)),
+            next_round: cfg.join.is_some().then_some(now.mono_ms),
             quorum_auth: QuorumAuth::new(cfg).filter(|_| cfg.ensemble.is_some()),
             shutdown: Shutdown::No,
             backoff: Backoff::default(),
@@ -233,7 +242,7 @@ impl Peer {
 
     fn on_link(&mut self, now: Now, link: LinkId, event: LinkEvent<'_>, out: &mut Outbox) {
         if matches!(event, LinkEvent::Refused) {
-            return self.consent.iter_mut().for_each(|consent| consent.probes.on_refusal(link));
+            return self.probes.on_refusal(link);
         }
         let Self { state, replica, clients, .. } = self;
         if let LinkEvent::Opened { port, remote } = event
@@ -315,6 +324,9 @@ impl Peer {
             AdminCommand::ResetConnectionStats => self.clients.front.reset_connection_stats(),
             AdminCommand::HandOver(to) => self.state.transfer_leadership(to, &mut self.replica.ctx(now, out)),
             AdminCommand::DesiredSize(read) => self.on_desired_size(now, read, out),
+            AdminCommand::PrepareRollback(is_planned) => {
+                self.on_password_news(now, PasswordNews::Rollback(is_planned), out);
+            }
             AdminCommand::Leave => self.on_leave(now, out),
             AdminCommand::Resolve(resolution) => self.resolve(now, resolution, out),
         }

@@ -41,7 +41,7 @@ impl Peer {
                         if joining.is_some() {
                             replica.store_active_members(text.clone(), out);
                         }
-                        consent.iter_mut().for_each(|consent| consent.lines = None);
+                        consent.lines = None;
                         out.event(Event::MembersInForce { version, text });
                     }
                     // The first version is assigned without a transaction, so take a snapshot to persist it.

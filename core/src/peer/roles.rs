@@ -41,6 +41,7 @@ impl Peer {
         let Replica { cfg, disk, tree, history, .. } = &mut self.replica;
         let start = cfg.ensemble.is_none().then(|| standalone_start(history, tree, disk, now));
         history.recover_provenance(start, tree, disk, out);
+        self.clients.front.passwords = disk.passwords();
         if let Some(active) = disk.unlogged_members().active.filter(|_| self.joining.is_none()) {
             self.observe(Fact::Committed(Source::Disk, active), out);
         }
@@ -272,6 +273,7 @@ impl Peer {
             leader.close_orphans(&mut self.clients, &mut self.replica.ctx(now, out));
         }
         self.begin_serving(now, out);
+        self.serve_passwords(now, out);
     }
 
     /// Applies the history that a learner has received, and starts serving clients and observers.
@@ -289,6 +291,7 @@ impl Peer {
             return self.step_down(now, "reconfiguration removed or moved the leader; starting an election", out);
         }
         self.begin_serving(now, out);
+        self.serve_passwords(now, out);
         if let State::Following(learner) = &mut self.state {
             learner.serve_observers(&mut self.replica.ctx(now, out));
         }
@@ -301,7 +304,7 @@ impl Peer {
             self.replica.is_snapshot_wanted = true;
         }
         self.observe(Fact::Serving, out);
-        self.consent.iter_mut().for_each(|consent| consent.give());
+        self.consent.give();
         let (state, clients, ctx) = (&mut self.state, &mut self.clients, &mut self.replica.ctx(now, out));
         if let Some(mut handover) = self.handover.take() {
             // Clients that have lost their connections are looking for a server, and need a new leader's full timeout.

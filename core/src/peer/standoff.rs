@@ -257,12 +257,15 @@ impl Peer {
         Some(self.replica.disk.damage().map(|what| format!("{cause}. The damage here: {what}")).unwrap_or(cause))
     }
 
+    pub(super) fn is_stalled(&self, now: Now) -> bool {
+        let stalled_ms = STALLED_TICKS * self.replica.cfg.timing.tick_ms;
+        matches!(self.state, State::Looking { since, .. } if now.mono_ms - since >= stalled_ms)
+    }
+
     /// Names the servers that have a leader in another ensemble, once this server's election has stalled.
     fn foreign_obstacle(&self, now: Now) -> Option<String> {
-        let is_stalled = matches!(self.state, State::Looking { since, .. }
-            if now.mono_ms - since >= STALLED_TICKS * self.replica.cfg.timing.tick_ms);
-        let foreigners = self.election.as_ref().filter(|_| is_stalled)?.foreigners();
-        let sids: Vec<Sid> = foreigners.filter(|(_, has_leader)| *has_leader).map(|(sid, _)| sid).collect();
+        let foreigners = self.foreigners().into_iter().filter(|(_, has_leader)| *has_leader && self.is_stalled(now));
+        let sids: Vec<Sid> = foreigners.map(|(sid, _)| sid).collect();
         (!sids.is_empty()).then(|| {
             format!(
                 "another ensemble answers at the address of {}. No files were changed. If a name leads to the wrong \

@@ -43,12 +43,12 @@ timers! {
     QuorumAuth,
     Election,
     Abstention,
-    Join,
-    Consent,
+    Probes,
     ObserverMaster,
     Leader,
     Sessions,
     Reaper,
+    Passwords,
     Learner,
     /// A learner's leader has been silent for another part of its timeout.
     Silence,
@@ -78,8 +78,7 @@ impl Timer {
             Self::QuorumAuth => peer.quorum_auth.as_ref().and_then(QuorumAuth::next_deadline),
             Self::Election => peer.election.as_ref().and_then(Election::next_deadline),
             Self::Abstention => peer.standoff.abstains_until,
-            Self::Join => peer.joining.as_ref().map(|joining| joining.next_round),
-            Self::Consent => peer.consent.as_ref().and_then(|consent| consent.next_round),
+            Self::Probes => peer.next_round,
             Self::ObserverMaster => state.learner().and_then(Learner::observers_deadline),
             Self::Leader => state.elected_leader().map(|zab| zab.next_deadline()),
             Self::Sessions => {
@@ -87,6 +86,7 @@ impl Timer {
                 established()?.next_expiry()
             }
             Self::Reaper => established().map(|leader| leader.reaper.next_deadline()),
+            Self::Passwords => established()?.passwords.next_review,
             Self::Learner => state.learner().map(|learner| learner.next_deadline(cfg)),
             Self::Silence => state.learner().and_then(Learner::silence_deadline),
             Self::PreVote => peer.pre_vote_deadline(),
@@ -129,8 +129,7 @@ impl Timer {
                     peer.restart_election(now, out);
                 }
             }
-            (Self::Join, _) => peer.run_join_round(now, out),
-            (Self::Consent, _) => peer.run_consent_round(now, out),
+            (Self::Probes, _) => peer.run_round(now, out),
             (Self::ObserverMaster, State::Following(learner)) => learner.tick_observers(&mut replica.ctx(now, out)),
             (Self::Leader, State::Leading(leader)) => leader.zab.tick(&mut replica.ctx(now, out)),
             (Self::Sessions, State::Leading(leader)) => leader.expire_sessions(clients, &mut replica.ctx(now, out)),
@@ -143,6 +142,7 @@ impl Timer {
             ) => {
                 unreachable!("a role's timer has a deadline only in that role")
             }
+            (Self::Passwords, _) => peer.review_passwords(now, false, out),
             (Self::PreVote, _) => peer.pre_vote(now, out),
             (Self::ReadOnly, _) => peer.serve_read_only(now, out),
             (Self::Backoff, _) => {

@@ -3,12 +3,15 @@
 
 mod expiry;
 mod ids;
+pub(crate) mod passwords;
 mod pause;
 mod touches;
 mod tracker;
 
 pub(crate) use expiry::ExpiryQueue;
 pub(crate) use ids::SessionIdGenerator;
+pub use passwords::PasswordStage;
+pub(crate) use passwords::Passwords;
 pub(crate) use pause::PauseDetector;
 pub(crate) use touches::TouchTable;
 pub(crate) use tracker::SessionStatus;

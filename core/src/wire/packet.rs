@@ -46,6 +46,8 @@ pub mod kind {
     pub(crate) const SLOW_DISK: i32 = 0x5152_5406;
     /// Quorate extension, from a leader that has stalled to the next one: its timers of sessions and containers.
     pub(crate) const TIMERS: i32 = 0x5152_5407;
+    /// Quorate extension. To a learner: the key and the stage of session passwords. To a leader: what may change them.
+    pub const PASSWORDS: i32 = 0x5152_5408;
 }
 
 /// A packet type from [`kind`] as an enum. Unexpected packets are ignored during broadcast, so the leader and the
@@ -79,6 +81,7 @@ pub(crate) enum PacketKind {
     Contact,
     SlowDisk,
     Timers,
+    Passwords,
 }
 
 impl PacketKind {
@@ -111,6 +114,7 @@ impl PacketKind {
             kind::CONTACT => Self::Contact,
             kind::SLOW_DISK => Self::SlowDisk,
             kind::TIMERS => Self::Timers,
+            kind::PASSWORDS => Self::Passwords,
             _ => Self::Unknown,
         }
     }
@@ -144,6 +148,7 @@ pub fn kind_name(k: i32) -> &'static str {
         kind::CONFLICT => "CONFLICT",
         kind::LINEAGE => "LINEAGE",
         kind::CONTACT => "CONTACT",
+        kind::PASSWORDS => "PASSWORDS",
         kind::SLOW_DISK => "SLOWDISK",
         kind::TIMERS => "TIMERS",
         _ => usize::try_from(k.saturating_sub(1)).ok().and_then(|i| NAMES.get(i)).copied().unwrap_or("UNKNOWN"),

@@ -1,4 +1,4 @@
-//! Session passwords, which are derived from the session id so that every server of an ensemble can verify them
+//! ZooKeeper's session passwords, which are derived from the session id so that every server of an ensemble can verify them
 //! (docs/protocol/client.md 2.2).
 
 use crate::ids::SessionId;

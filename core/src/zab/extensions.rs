@@ -44,6 +44,8 @@ pub(crate) const FLAG_PRE_VOTE: i32 = 1024;
 pub(crate) const FLAG_HOLDS: i32 = 2048;
 /// The checksum of the quorum address in the learner's own file follows the other fields.
 pub(crate) const FLAG_ADDRESS: i32 = 4096;
+/// Learner flag: the learner checks secret session passwords, and its own key and stage follow the address.
+pub(crate) const FLAG_PASSWORDS: i32 = 8192;
 
 /// What a Quorate leader tells a Quorate learner in LEADERINFO, after the protocol version.
 ///
@@ -65,6 +67,8 @@ pub(crate) struct LeaderExtension {
     pub(crate) sends_timeout: bool,
     /// Whether the leader also logs a move record for a session that it refuses, so that local sessions can be held.
     pub(crate) logs_refusals: bool,
+    /// Whether the leader sends PASSWORDS.
+    pub(crate) sends_passwords: bool,
     /// The verdict on the learner's claim, if the leader checks claims.
     pub(crate) verdict: Option<Verdict>,
     /// The leader's current epoch at its election, if it logs a move record for every resumed session
@@ -87,6 +91,7 @@ impl LeaderExtension {
     const CONTACT: i32 = 256;
     const TIMEOUT: i32 = 512;
     const LOGS_REFUSALS: i32 = 1024;
+    const PASSWORDS: i32 = 2048;
 
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         let flags = [
@@ -99,6 +104,7 @@ impl LeaderExtension {
             (Self::CONTACT, self.confirms_contact),
             (Self::TIMEOUT, self.sends_timeout),
             (Self::LOGS_REFUSALS, self.logs_refusals),
+            (Self::PASSWORDS, self.sends_passwords),
         ];
         let verdicts = Self::VERDICTS.map(|(bits, verdict)| (bits, self.verdict == Some(verdict)));
         out.put_i32(QUORATE_MARKER);
@@ -127,10 +133,43 @@ impl LeaderExtension {
             confirms_contact: has(Self::CONTACT),
             sends_timeout: has(Self::TIMEOUT),
             logs_refusals: has(Self::LOGS_REFUSALS),
+            sends_passwords: has(Self::PASSWORDS),
             verdict: verdict.map(|(_, verdict)| *verdict),
             logs_moves_since: if has(Self::LOGS_MOVES) { r.i64().ok() } else { None },
             provenance: if has(Self::PROVENANCE) { r.bool().ok().zip(Provenance::decode(&mut r)) } else { None },
         })
+    }
+}
+
+/// What a leader must know to choose the stage of session passwords. A learner passes it on in PASSWORDS.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum PasswordNews {
+    /// A learner has connected to the leader or to an observer master.
+    Learner {
+        /// Its id.
+        sid: Sid,
+        /// Whether it can check secret passwords.
+        can_check: bool,
+    },
+    /// An operator plans a rollback, or has cancelled it.
+    Rollback(bool),
+}
+
+impl PasswordNews {
+    /// Returns the zxid and the data of the packet.
+    pub(crate) const fn encode(self) -> (Zxid, [u8; 1]) {
+        match self {
+            Self::Learner { sid, can_check } => (Zxid(sid.0), [can_check as u8]),
+            Self::Rollback(is_planned) => (Zxid::ZERO, [2 + is_planned as u8]),
+        }
+    }
+
+    pub(crate) const fn decode(zxid: Zxid, data: &[u8]) -> Option<Self> {
+        match data {
+            [kind @ (0 | 1), ..] => Some(Self::Learner { sid: Sid(zxid.0), can_check: *kind == 1 }),
+            [kind @ (2 | 3), ..] => Some(Self::Rollback(*kind == 3)),
+            _ => None,
+        }
     }
 }
 

@@ -51,6 +51,7 @@ use crate::tree::DataTree;
 use crate::wire::packet::{Packet, kind};
 use crate::wire::records::Id;
 use crate::wire::txnlog::Record;
+pub(crate) use extensions::PasswordNews;
 use history::History;
 
 /// Neither end queues more on a quorum connection that holds this many bytes, because contact waits behind them.
@@ -97,6 +98,10 @@ pub enum Effect {
     Established,
     /// The learner has received UPTODATE and may serve clients.
     UpToDate,
+    /// On a leader or an observer master: something may change the stage of session passwords.
+    PasswordNews(PasswordNews),
+    /// On a learner: the leader has sent the key and the stage of session passwords.
+    Passwords(Bytes),
     /// On a leader: a learner has requested a leader transfer to the given server.
     HandOver(Sid),
     /// On a learner: the text of the leader's active configuration.

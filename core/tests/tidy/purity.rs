@@ -74,7 +74,7 @@ fn debug_hides_nothing() {
     own.sort();
     let names: Vec<&str> = own.iter().map(|(name, _)| name.as_str()).collect();
     // These hide credentials. The search does not use authentication.
-    let secrets = ["Account", "Nonce", "Token"];
+    let secrets = ["Account", "Nonce", "Passwords", "Token"];
     // No behaviour depends on these: a cache, and counters that are only reported.
     let inert = ["Cache<T>", "Meter", "Sampler"];
     // Each of these prints its whole state; a tree prints its sessions and its digest.

@@ -98,6 +98,8 @@ impl AdminClient {
         let target = format!("{}/{command}", self.path);
         let mut request =
             hyper::Request::builder().uri(&target).header(HOST, &self.address).header(CONNECTION, "close");
+        // No web page can send this header, so the server accepts any of its host names.
+        request = request.header("Sec-Quorate", "1");
         if method == Method::POST {
             request = request.header(CONTENT_LENGTH, 0);
         }

@@ -265,19 +265,18 @@ impl Client {
     /// Starts connecting in the background; requests wait for the connection. The session thread calls `listener` for
     /// each event, before it delivers any response that followed the event.
     pub fn connect(settings: Settings, listener: Box<dyn Fn(WatchedEvent) + Send + Sync>) -> Result<Self, String> {
-        Self::begin(settings, listener, SessionId::NONE)
+        Self::begin(settings, listener, Session::new(SessionId::NONE, [0; 16]))
     }
 
-    /// Attaches to another client's session, which closes that client's connection. The session's password is derived
-    /// from its id (docs/protocol/client.md 2.2).
-    pub fn take_over(settings: Settings, session: SessionId) -> Result<Self, String> {
-        Self::begin(settings, Box::new(|_| {}), session)
+    /// Attaches to another client's session, which closes that client's connection.
+    pub fn take_over(settings: Settings, session: SessionId, password: [u8; 16]) -> Result<Self, String> {
+        Self::begin(settings, Box::new(|_| {}), Session::new(session, password))
     }
 
     fn begin(
         settings: Settings,
         listener: Box<dyn Fn(WatchedEvent) + Send + Sync>,
-        session: SessionId,
+        session: Session<SyncSender<ReplyResult>>,
     ) -> Result<Self, String> {
         let state = State {
             phase: Phase::Connecting,
@@ -289,7 +288,7 @@ impl Client {
             stream: None,
             unsent: Vec::new(),
             last_sent: Instant::now(),
-            session: Session::new(session),
+            session,
             logins: VecDeque::new(),
             extensions: Extensions::default(),
         };

@@ -158,6 +158,7 @@ impl ConfigBuilder<'_> {
         peer.features.lone_voter = !s.standalone_enabled;
         self.warnings.extend(fast_detection::decide(&mut peer, self.origins.contains_key(fast_detection::KEY)));
         peer.seed = RandomState::new().build_hasher().finish();
+        getrandom::fill(&mut peer.entropy).expect("the standard library has just read the same source");
         if !self.problems.is_empty() {
             return Err(ConfigError::invalid(self.problems));
         }

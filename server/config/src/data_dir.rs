@@ -3,13 +3,16 @@
 
 pub mod kept;
 
-use std::fs::{self, DirEntry, OpenOptions};
+use std::fs::{self, DirEntry, Permissions};
 use std::io;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::Path;
 
+use quorate_core::disk::KEPT_DIR;
 pub use quorate_net::disk::DirLock;
 use quorate_net::disk::{DataDirs, make_dir};
 use quorate_support::exit::Exit;
+use tracing::warn;
 
 pub use crate::paths::VERSION_DIR;
 use crate::problem::{ConfigError, Problem};
@@ -91,12 +94,22 @@ fn ensure_writable(dir: &Path, create: bool) -> Result<(), String> {
     if !dir.is_dir() {
         return Err(format!("{shown} is not a directory"));
     }
-    // Create a file, because checking permission bits would miss a read-only file system.
+    // Create a file, because checking permission bits would miss a read-only file system. A container that was killed
+    // may have left it.
     let probe = dir.join(format!("quorate-probe.{}.tmp", std::process::id()));
-    let made = OpenOptions::new().write(true).create_new(true).open(&probe);
-    made.map_err(|e| format!("Cannot write to data directory {shown}: {e}"))?;
-    fs::remove_file(&probe).map_err(|e| format!("Cannot write to data directory {shown}: {e}"))?;
+    let probed = fs::write(&probe, "").and_then(|()| fs::remove_file(&probe));
+    probed.map_err(|e| format!("Cannot write to data directory {shown}: {e}"))?;
+    [dir, &dir.with_file_name(KEPT_DIR)].into_iter().for_each(close_to_others);
     Ok(())
+}
+
+/// ZooKeeper leaves its files open to every user. Only the owner of a directory can change that.
+fn close_to_others(dir: &Path) {
+    if let Some(mode) = dir.metadata().ok().map(|found| found.mode()).filter(|mode| mode & 0o007 != 0)
+        && let Err(e) = fs::set_permissions(dir, Permissions::from_mode(mode & !0o007))
+    {
+        warn!("other users can read {0}, and this server cannot change that ({e}); run `chmod o= {0}`", dir.display());
+    }
 }
 
 fn has_file_with_prefix(dir: &Path, prefix: &str) -> Result<bool, String> {

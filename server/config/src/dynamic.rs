@@ -8,10 +8,12 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
+use std::os::unix::fs::{MetadataExt as _, fchown};
 use std::path::{Path, PathBuf};
 
 use quorate_core::config::{Ensemble, Member};
 use quorate_core::ids::{Epoch, Sid, Zxid};
+use quorate_net::disk::sync_dir;
 use quorate_support::encoding::Encoding;
 use quorate_support::input::{self, Limit};
 
@@ -67,10 +69,20 @@ impl DynamicFiles {
         }
     }
 
-    fn path_with_suffix(&self, ending: &str) -> PathBuf {
-        let mut name = self.config.clone().into_os_string();
-        name.push(ending);
-        name.into()
+    fn path(&self, extension: &str) -> PathBuf {
+        self.config.with_added_extension(extension)
+    }
+
+    /// Writes a file beside `zoo.cfg`, which is no more open than that.
+    fn write(&self, extension: &str, content: &[u8]) -> io::Result<()> {
+        replace_like(&self.path(extension), content, &self.config)
+    }
+
+    /// Writes the dynamic file of a configuration with this `text`.
+    fn write_members(&self, version: i64, text: &str) -> io::Result<()> {
+        let mut lines: Vec<&str> = text.lines().filter(|line| !line.starts_with("version=")).collect();
+        lines.sort_unstable();
+        self.write(&format!("dynamic.{version:x}"), lines.join("\n").as_bytes())
     }
 
     /// Writes a proposed configuration to `.dynamic.next`. Skips the inherited proposal, and proposals that are already
@@ -80,14 +92,14 @@ impl DynamicFiles {
         {
             return Ok(());
         }
-        replace(&self.path_with_suffix(".dynamic.next"), [COPY_OF_LOG, text].concat().as_bytes())
+        self.write("dynamic.next", [COPY_OF_LOG, text].concat().as_bytes())
     }
 
     /// Stores the inherited proposal that the next start needs. `None` means that it is no longer needed.
     pub fn inherited(&mut self, text: Option<&str>) -> io::Result<()> {
         self.inherited = text.and_then(|text| version_in(text.as_bytes()));
         match text {
-            Some(text) => replace(&self.path_with_suffix(".dynamic.next"), text.as_bytes()),
+            Some(text) => self.write("dynamic.next", text.as_bytes()),
             None => self.term_begins(self.established_epoch),
         }
     }
@@ -97,21 +109,17 @@ impl DynamicFiles {
         let members = Ensemble::read(text).unwrap_or_default();
         let own = members.member(self.me);
         self.was_member |= own.is_some();
+        let dynamic = self.path(&format!("dynamic.{version:x}"));
         // If the file for this version exists, keep it as the operator wrote it.
-        let is_new =
-            version != self.version || !self.path_with_suffix(&format!(".dynamic.{version:x}")).try_exists()?;
-        self.version = version;
+        let is_new = std::mem::replace(&mut self.version, version) != version || !dynamic.try_exists()?;
         if self.was_member {
-            let dynamic = self.path_with_suffix(&format!(".dynamic.{version:x}"));
-            let mut lines: Vec<&str> = text.lines().filter(|line| !line.starts_with("version=")).collect();
-            lines.sort_unstable();
             if is_new {
-                replace(&dynamic, lines.join("\n").as_bytes())?;
+                self.write_members(version, text)?;
             }
             let written = input::read(&self.config, Limit::CONFIGURATION)?;
             let pointing = point_to(&written, &dynamic, own, &[])?;
             if pointing.had_members {
-                replace(&self.path_with_suffix(".bak"), &written)?;
+                self.write("bak", &written)?;
             }
             if pointing.text != written {
                 replace(&self.config, &pointing.text)?;
@@ -130,7 +138,7 @@ impl DynamicFiles {
     /// Removes `.dynamic.next` unless its version is above `version`. A later proposal is kept because ZooKeeper would
     /// need it if it replaced this server.
     fn remove_proposals_up_to(&self, version: i64) -> io::Result<()> {
-        for next in [&self.path_with_suffix(".dynamic.next"), &self.next_of_zookeeper] {
+        for next in [&self.path("dynamic.next"), &self.next_of_zookeeper] {
             let text = match input::read(next, Limit::CONFIGURATION) {
                 Err(e) if e.kind() == io::ErrorKind::NotFound => continue,
                 text => text?,
@@ -141,46 +149,39 @@ impl DynamicFiles {
         }
         Ok(())
     }
-}
 
-impl DynamicFiles {
     /// Forces `members` and `settings` from the next start on, without the ensemble's agreement (`quorate members
     /// force`). Discards any pending reconfiguration.
     pub fn force(&self, members: &Ensemble, settings: &[(&str, &str)]) -> io::Result<()> {
-        let text = members.text();
-        let lines: Vec<&str> = text.lines().filter(|line| !line.starts_with("version=")).collect();
-        let dynamic = self.path_with_suffix(&format!(".dynamic.{:x}", members.version));
-        replace(&dynamic, lines.join("\n").as_bytes())?;
-        replace(
-            &self.config,
-            &point_to(&input::read(&self.config, Limit::CONFIGURATION)?, &dynamic, members.member(self.me), settings)?
-                .text,
-        )?;
+        self.write_members(members.version, &members.text())?;
+        let written = input::read(&self.config, Limit::CONFIGURATION)?;
+        let dynamic = self.path(&format!("dynamic.{:x}", members.version));
+        replace(&self.config, &point_to(&written, &dynamic, members.member(self.me), settings)?.text)?;
         self.remove_proposals_up_to(i64::MAX)
     }
 }
 
-/// Replaces a file atomically: after a crash it has either the old or the new content.
+/// Replaces a file atomically: after a crash it has either the old or the new content. It keeps its mode and its
+/// owner. A new file belongs to the owner of its directory, so that a server can read what root has written.
 pub fn replace(file: &Path, content: &[u8]) -> io::Result<()> {
-    let explain = |e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", file.display()));
-    let mut name = file.to_owned().into_os_string();
-    name.push(".tmp");
-    let new = PathBuf::from(name);
+    replace_like(file, content, file)
+}
+
+/// Like [`replace`], with the mode and the owner of `model`.
+fn replace_like(file: &Path, content: &[u8], model: &Path) -> io::Result<()> {
+    let (new, directory) = (file.with_added_extension("tmp"), file.with_file_name("."));
     let write = || {
-        let mut out = File::create(&new)?;
-        match fs::metadata(file) {
-            Err(e) if e.kind() == io::ErrorKind::NotFound => {}
-            old => out.set_permissions(old?.permissions())?,
-        }
+        let (mut out, model) = (File::create(&new)?, fs::metadata(model));
+        model.iter().try_for_each(|model| out.set_permissions(model.permissions()))?;
+        let owner = model.or_else(|_| directory.metadata())?;
+        // Only root may give a file away.
+        _ = fchown(&out, Some(owner.uid()), Some(owner.gid()));
         out.write_all(content)?;
         out.sync_all()?;
         fs::rename(&new, file)?;
-        let directory = file.parent().filter(|d| !d.as_os_str().is_empty()).unwrap_or(Path::new("."));
-        // Some file systems cannot fsync a directory. The rename has still happened.
-        let _ = File::open(directory).and_then(|directory| directory.sync_all());
-        Ok(())
+        sync_dir(&directory)
     };
-    write().map_err(explain)
+    write().map_err(|e| io::Error::new(e.kind(), format!("{}: {e}", file.display())))
 }
 
 struct RewrittenConfig {

@@ -1,16 +1,15 @@
 //! The files in `quorate/` that commands read or write: the members of `--join` (docs/membership.md#files), and an
-//! operator's resolution.
+//! operator's resolution or request.
 
-use std::fs::File;
 use std::io;
-use std::os::unix::fs::{MetadataExt as _, lchown};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use quorate_core::config::{Ensemble, PeerConfig};
-use quorate_core::disk::{MEMBERS_FILE, StoredMark, resolution_file, stored_members, with_forced_members};
+use quorate_core::disk::{MEMBERS_FILE, Mark, resolution_file, stored_members, with_forced_members};
 use quorate_core::event::Resolution;
 use quorate_core::ids::Zxid;
 use quorate_support::input::{self, Limit};
+use serde::{Deserialize, Serialize};
 
 use crate::data_dir::SIDE_DIR;
 use crate::{ServerConfig, dynamic};
@@ -21,36 +20,32 @@ pub fn members_file(config: &ServerConfig) -> PathBuf {
     config.data_dir.join(SIDE_DIR).join(MEMBERS_FILE)
 }
 
-/// Returns the path at which a running server looks for the decision of `quorate members resolve`.
+/// What a command asks of the server that runs on a data directory.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub enum Request {
+    /// `quorate members resolve ZOO.CFG`.
+    Resolve(Resolution),
+    /// `quorate members prepare-rollback`, or with `false` its `--cancel`.
+    PrepareRollback(bool),
+}
+
+/// Returns the file of a [`Request`]. Its command holds a lock on it, and the server removes it when it is done.
 #[must_use]
-pub fn resolution_request(config: &ServerConfig) -> PathBuf {
-    config.data_dir.join(SIDE_DIR).join("resolution.request")
+pub fn request_file(config: &ServerConfig) -> PathBuf {
+    config.data_dir.join(SIDE_DIR).join("request")
 }
 
 /// Returns the last zxid that the server has recorded as durable, if that record can be read.
 #[must_use]
 pub fn durable_zxid(config: &ServerConfig) -> Option<Zxid> {
     let file = input::read(config.data_dir.join(SIDE_DIR).join("watermark"), Limit::CONFIGURATION).ok()?;
-    Some(StoredMark::decode(&file)?.zxid)
+    Some(Mark::decode(&file)?.zxid)
 }
 
 /// Stores a decision that a stopped server carries out at its next start.
 pub fn resolve(config: &ServerConfig, resolution: Resolution) -> io::Result<()> {
     let (name, content) = resolution_file(resolution);
-    write_for_server(&config.data_dir.join(SIDE_DIR).join(name), &content)
-}
-
-/// Passes a decision to a running server, which takes it only while the returned file is open.
-pub fn request_resolution(config: &ServerConfig, resolution: Resolution) -> io::Result<File> {
-    write_for_server(&resolution_request(config), &resolution_file(resolution).1)?;
-    File::open(resolution_request(config)).and_then(|file| file.lock().map(|()| file))
-}
-
-/// Writes a file that the server can read, also if root runs the command.
-fn write_for_server(file: &Path, content: &[u8]) -> io::Result<()> {
-    dynamic::replace(file, content)?;
-    let owner = file.with_file_name(".").metadata()?.uid();
-    if file.metadata()?.uid() == owner { Ok(()) } else { lchown(file, Some(owner), None) }
+    dynamic::replace(&config.data_dir.join(SIDE_DIR).join(name), &content)
 }
 
 fn read(config: &ServerConfig) -> io::Result<Vec<u8>> {

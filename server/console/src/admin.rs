@@ -149,7 +149,8 @@ fn close_session(shared: &Shared, caller: &Caller, id: SessionId) -> ApiResult<(
     for _ in 0..CLOSE_ATTEMPTS {
         let address = write::address_as(shared, caller);
         let settings = Settings { address, timeout: CLOSE_TIMEOUT, read_only: false, login: None, security: None };
-        let client = Client::take_over(settings, id).map_err(|why| ApiError::new(503, why))?;
+        let password = shared.view(caller, move |view| Ok(view.source.peer.session_password(id)))?;
+        let client = Client::take_over(settings, id, password).map_err(|why| ApiError::new(503, why))?;
         // Connecting fails if the session has already ended. The check below covers that case.
         let _ = client.wait_for_connection(CLOSE_TIMEOUT);
         if let Some(login) = &caller.login {

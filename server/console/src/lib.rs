@@ -40,6 +40,8 @@ mod watches;
 mod write;
 mod znode;
 
+pub use route::api_routes;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

@@ -59,6 +59,11 @@ static API: &[(&str, &str, Handler)] = &[
     ("watches", "GET", Plain(watches::of_ensemble)),
 ];
 
+/// Returns the method and the name of each route below `/console/api/`.
+pub fn api_routes() -> impl Iterator<Item = (&'static str, &'static str)> {
+    API.iter().map(|(name, method, _)| (*method, *name))
+}
+
 pub(super) struct Routes(pub(super) Arc<Shared>);
 
 impl ConsoleHandler for Routes {

@@ -96,6 +96,7 @@ pub(super) fn local_status(shared: &Shared) -> ApiResult<ServerStatus> {
                     .then(|| format!("{:?}", view.health).to_lowercase())
             },
             waiting_for: source.obstacle(),
+            session_passwords: peer.password_stage(),
             awaited_after_restart: peer.awaited_after_restart(),
             now: source.now.wall_ms,
             memory: MemoryUsage {

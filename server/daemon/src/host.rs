@@ -61,6 +61,8 @@ pub enum AdminAction {
     Count(Counter),
     /// Resolves conflicting histories, for `quorate members resolve`.
     Resolve(Resolution),
+    /// Prepares the session passwords for a rollback, or cancels that.
+    PrepareRollback(bool),
     /// Drains and closes this percentage of the client connections.
     Shed(u8),
     /// Performs a `sync` on the server's own behalf.
@@ -382,6 +384,7 @@ impl Host<Recorded> for ServerHost {
                 AdminAction::Snapshot => commands.push(AdminCommand::Snapshot),
                 AdminAction::HandOver(to) => commands.push(AdminCommand::HandOver(Some(to))),
                 AdminAction::Resolve(resolution) => commands.push(AdminCommand::Resolve(resolution)),
+                AdminAction::PrepareRollback(is_planned) => commands.push(AdminCommand::PrepareRollback(is_planned)),
                 AdminAction::Shed(percent) => commands.push(AdminCommand::Shed(percent)),
                 AdminAction::Sync => commands.push(AdminCommand::Sync),
                 AdminAction::Scrub => commands.push(AdminCommand::Scrub),

@@ -12,7 +12,7 @@ pub mod kerberos;
 pub mod member_files;
 pub mod memory;
 pub mod notify;
-pub mod resolution;
+pub mod requests;
 pub mod status;
 pub mod visibility;
 

@@ -1,5 +1,5 @@
-//! Offline tools for transaction logs and snapshots: `quorate log`, `quorate snapshot`, `quorate history`,
-//! `quorate repair` and `quorate members force`.
+//! Offline tools for transaction logs and snapshots: `quorate log`, `quorate snapshot`, `quorate history` and
+//! `quorate repair`.
 //!
 //! Inspection opens files read-only and takes no lock, so a server may be writing to them. Files are streamed unless a
 //! command needs the whole tree. This package never talks to a server, and must not depend on the daemon or the client.
@@ -10,7 +10,6 @@ mod compare;
 mod cut;
 pub mod deleted;
 mod dry_run;
-pub mod force;
 mod history;
 mod import;
 mod log;

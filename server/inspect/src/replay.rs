@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use quorate_core::config::TtlForms;
-use quorate_core::disk::inspect::Finding;
+use quorate_core::disk::inspect::{Tear, Verdict};
 use quorate_core::ids::{Millis, Zxid};
 use quorate_core::tree::Replay;
 use quorate_core::tree::{DataTree, DigestCheck};
@@ -248,14 +248,14 @@ impl LogReplay {
 
     fn run(&mut self, logs: &[DataFile], durable: &Durable, out: &mut Out) -> Checked<()> {
         let mut finding = self.read(logs, durable, out)?;
-        if finding != Finding::Whole && !self.is_over() && logs.last().is_some_and(|log| reader::is_fresh(&log.path)) {
+        if finding != Verdict::Whole && !self.is_over() && logs.last().is_some_and(|log| reader::is_fresh(&log.path)) {
             // A running server may have been appending to the log. If more records are readable now, the log was not
             // damaged.
             thread::sleep(APPEND_DELAY);
             let before = self.tree.last_zxid();
             finding = self.read(logs, durable, out)?;
             if self.tree.last_zxid() > before {
-                finding = Finding::Whole;
+                finding = Verdict::Whole;
             }
         }
         if let Some(zxid) = self.mismatch {
@@ -268,22 +268,22 @@ impl LogReplay {
         let (what, good) = match (self.failure.take(), finding, self.to) {
             (Some(failure), ..) => failure,
             (None, _, Some(to)) if to == last => return Ok(Ok(())),
-            (None, Finding::Damaged { what, .. } | Finding::Torn { what, interrupted: false, .. }, _) => (what, last),
+            (None, Verdict::Damaged(what, _) | Verdict::Torn(Tear { what, interrupted: false, .. }), _) => (what, last),
             (None, _, Some(to)) => (format!("the backup has no transaction {to}"), last),
             (None, _, None) if last < needed => {
                 (format!("the logs end at {last}, but a snapshot reaches {needed}"), last)
             }
-            (None, Finding::Torn { what, .. }, None) => {
+            (None, Verdict::Torn(Tear { what, .. }), None) => {
                 out.note(&format!("{what}: ignoring this incomplete last record"));
                 return Ok(Ok(()));
             }
-            (None, Finding::Whole, None) => return Ok(Ok(())),
+            (None, Verdict::Whole, None) => return Ok(Ok(())),
         };
         Ok(Err(Incomplete { what: text::path(&what), good: Some(good) }))
     }
 
     /// Applies the records that follow the tree's last zxid.
-    fn read(&mut self, logs: &[DataFile], durable: &Durable, out: &mut Out) -> Result<Finding> {
+    fn read(&mut self, logs: &[DataFile], durable: &Durable, out: &mut Out) -> Result<Verdict> {
         let base = self.tree.last_zxid();
         let mut check = durable.log_check(base, &[]);
         for (index, log) in logs.iter().enumerate().skip(sources::first_after(logs, base)) {

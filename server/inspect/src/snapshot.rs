@@ -258,7 +258,7 @@ fn verify(given: &Path, json: bool, out: &mut Out) -> Result<bool> {
                  continue from there without a gap"
             ),
             None => "quorate serve: an ensemble member would fetch a snapshot from the leader; a standalone server \
-                 would refuse to start, so restore a backup"
+                 would not serve, so restore a backup"
                 .to_owned(),
         });
     }

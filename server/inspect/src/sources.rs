@@ -4,8 +4,8 @@ use std::fs;
 use std::io::{ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
 
-use quorate_core::disk::StoredState;
 use quorate_core::disk::inspect::{self, LogCheck, renamed_log, renamed_snapshot};
+use quorate_core::disk::{Mark, StoredState};
 use quorate_core::ids::Zxid;
 use quorate_core::wire::txnlog;
 use quorate_net::DataDirs;
@@ -140,7 +140,7 @@ pub(super) fn siblings(file: &Path) -> Result<(Vec<DataFile>, Vec<DataFile>)> {
 /// What `quorate/` says about how far the log was durable. The default says nothing.
 #[derive(Debug, Default)]
 pub(super) struct Durable {
-    watermark: Option<Vec<u8>>,
+    mark: Option<Mark>,
     state: StoredState,
 }
 
@@ -153,12 +153,12 @@ impl Durable {
             read => read.map(Some).map_err(|e| format!("{}: {e}", side.join(name).display())),
         };
         let state = read("state")?.as_deref().and_then(StoredState::decode).unwrap_or_default();
-        Ok(Self { watermark: read("watermark")?, state })
+        Ok(Self { mark: read("watermark")?.as_deref().and_then(Mark::decode), state })
     }
 
     /// Returns a check of the records after `base`, which must also cover the `unreadable` snapshots.
     pub(super) fn log_check(&self, base: Zxid, unreadable: &[Zxid]) -> LogCheck {
-        self.state.log_check(base, self.watermark.as_deref(), unreadable)
+        LogCheck::new(base, unreadable, self.mark, self.state)
     }
 }
 

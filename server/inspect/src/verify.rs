@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
-use quorate_core::disk::inspect::{Finding, LogCheck, RENAMED};
+use quorate_core::disk::inspect::{LogCheck, LogPosition, RENAMED, Tear, Verdict};
 use quorate_core::ids::Zxid;
 use quorate_core::wire::snapshot::NullSink;
 use quorate_support::text;
@@ -50,7 +50,7 @@ struct Report {
 
 /// The result of checking a sequence of logs, and the last valid zxid.
 struct CheckResult {
-    finding: Finding,
+    finding: Verdict,
     last: Zxid,
     contents: Vec<Content>,
 }
@@ -104,7 +104,7 @@ fn report(logs: &[DataFile], out: &mut Out) -> Result<Report> {
     let zxids: Vec<Zxid> = snapshots.iter().filter_map(|snapshot| snapshot.zxid).collect();
     let start = Start { base: Zxid(first_zxid(&logs[0])?.0 - 1), durable: &durable, unreadable: &[] };
     let CheckResult { finding, last, contents } = check_logs(logs, start, &zxids, out)?;
-    let is_sound = finding == Finding::Whole || (newest && matches!(finding, Finding::Torn { .. }));
+    let is_sound = finding == Verdict::Whole || (newest && matches!(finding, Verdict::Torn(_)));
     // A file under another name is not among those that a server would read.
     let needs_recovery = !snapshots.is_empty() && logs[0].zxid.is_some() && (is_whole_dir || !is_sound);
     let recovery = needs_recovery.then(|| recover(&snapshots, &all, is_sound, out)).transpose()?;
@@ -126,8 +126,8 @@ fn report(logs: &[DataFile], out: &mut Out) -> Result<Report> {
         return Ok(Report { verdict: "damaged", last_zxid: last.to_string(), what, server, ..report });
     }
     Ok(match finding {
-        Finding::Whole => report,
-        Finding::Torn { file, at, what, interrupted } if newest => {
+        Verdict::Whole => report,
+        Verdict::Torn(Tear { place: LogPosition { file, at }, what, interrupted, .. }) if newest => {
             let server = if interrupted {
                 "would truncate this record; its write was interrupted, so it was never acknowledged"
             } else {
@@ -137,14 +137,10 @@ fn report(logs: &[DataFile], out: &mut Out) -> Result<Report> {
             let (file, offset, what) = (Some(name(file)), Some(at), Some(what));
             Report { verdict: "torn", file, offset, what, server: Some(server.to_owned()), ..report }
         }
-        Finding::Torn { file, at, what, .. } => {
+        Verdict::Torn(Tear { ref what, .. }) | Verdict::Damaged(ref what, _) => {
             let server = Some(consequence(recovery.as_ref(), last));
-            Report { verdict: "damaged", file: Some(name(file)), offset: Some(at), what: Some(what), server, ..report }
-        }
-        Finding::Damaged { place, what } => {
-            let server = Some(consequence(recovery.as_ref(), last));
-            let (file, offset) = (place.map(|(file, _)| name(file)), place.map(|(_, at)| at));
-            Report { verdict: "damaged", file, offset, what: Some(what), server, ..report }
+            let (file, offset) = finding.valid_end().map(|place| (name(place.file), place.at)).unzip();
+            Report { verdict: "damaged", file, offset, what: Some(what.clone()), server, ..report }
         }
     })
 }
@@ -192,7 +188,7 @@ fn recover(snapshots: &[DataFile], logs: &[DataFile], sound: bool, out: &mut Out
         let start = Start { base: found.last, durable: &durable, unreadable: &unreadable };
         let checked = check_logs(&logs[sources::first_after(logs, found.last)..], start, &[], out)?;
         found.last = checked.last;
-        found.damage = if let Finding::Damaged { what, .. } = checked.finding { Some(what) } else { None };
+        found.damage = if let Verdict::Damaged(what, _) = checked.finding { Some(what) } else { None };
     }
     Ok(found)
 }
@@ -210,7 +206,7 @@ fn consequence(recovery: Option<&Recovery>, last: Zxid) -> String {
     let unless = if recovery.is_none() { "unless its dataDir has a snapshot newer than the damage, " } else { "" };
     format!(
         "{unless}an ensemble member would start, and would not count towards a quorum until it has synced from the \
-         leader; a standalone server would refuse to start: restore a backup, or accept the loss of everything after \
+         leader; a standalone server would not serve: restore a backup, or accept the loss of everything after \
          {last} (quorate members resolve ZOO.CFG)"
     )
 }
@@ -256,13 +252,18 @@ fn check_logs(logs: &[DataFile], start: Start<'_>, snapshots: &[Zxid], out: &mut
             feed(log, i + 1 == logs.len(), &mut check, &mut contents[i], out)?;
         }
         let last = check.last();
-        let finding = shifted(check.finish(), from);
-        if is_at_end(&finding, logs.len()) && retries > 0 && logs.last().is_some_and(is_fresh) {
+        let mut finding = check.finish();
+        if let Verdict::Torn(Tear { place, .. }) | Verdict::Damaged(_, Some(place)) = &mut finding {
+            place.file += from;
+        }
+        // A server that is still writing to the last log could explain a finding there.
+        let is_at_end = finding != Verdict::Whole && finding.valid_end().is_none_or(|end| end.file + 1 == logs.len());
+        if is_at_end && retries > 0 && logs.last().is_some_and(is_fresh) {
             retries -= 1;
             thread::sleep(RETRY_INTERVAL);
             continue;
         }
-        if let Finding::Damaged { place: Some((file, _)), .. } = &finding
+        if let Verdict::Damaged(_, Some(LogPosition { file, .. })) = &finding
             && let Some(first) = logs[*file].zxid
             && let Some(sent) = snapshots.iter().rev().find(|sent| **sent > last && **sent < first)
         {
@@ -274,27 +275,8 @@ fn check_logs(logs: &[DataFile], start: Start<'_>, snapshots: &[Zxid], out: &mut
     }
 }
 
-/// Returns whether the finding concerns the last of `files` logs, so that a server still writing to that log could
-/// explain it.
-fn is_at_end(finding: &Finding, files: usize) -> bool {
-    match finding {
-        Finding::Whole => false,
-        Finding::Torn { file, .. } => file + 1 == files,
-        Finding::Damaged { place, .. } => place.is_none_or(|(file, _)| file + 1 == files),
-    }
-}
-
 fn is_fresh(log: &DataFile) -> bool {
     reader::is_fresh(&log.path)
-}
-
-/// Adds `from` to the file index of a finding, for a check that skipped the first `from` files.
-fn shifted(finding: Finding, from: usize) -> Finding {
-    match finding {
-        Finding::Whole => Finding::Whole,
-        Finding::Torn { file, at, what, interrupted } => Finding::Torn { file: file + from, at, what, interrupted },
-        Finding::Damaged { place, what } => Finding::Damaged { place: place.map(|(file, at)| (file + from, at)), what },
-    }
 }
 
 fn feed(log: &DataFile, is_newest: bool, check: &mut LogCheck, content: &mut Content, out: &mut Out) -> Result<()> {

@@ -65,6 +65,7 @@ kinds! {
     In(Admin(Leave)),
     In(Admin(Shutdown)),
     In(Admin(Scrub)),
+    In(Admin(PrepareRollback(_))),
     In(Admin(MemoryLimit { .. })),
     In(Admin(AdminMemory(_))),
 }
@@ -114,6 +115,7 @@ fn steps() -> Vec<(Now, Call<'static>)> {
         admin(AdminCommand::MemoryLimit { tree_bytes: 7 << 30, process_bytes: 10 << 30 }),
         admin(AdminCommand::AdminMemory(3 << 20)),
         link(LinkEvent::Refused),
+        admin(AdminCommand::PrepareRollback(true)),
     ];
     (1..).map(|n| Now { mono_ms: START.mono_ms + 3 * n, wall_ms: START.wall_ms - 70 * n }).zip(calls).collect()
 }

@@ -23,6 +23,7 @@ use crate::args::Members;
 use crate::args::members::MembersCommand;
 use crate::force::force;
 use crate::resolve::{print_causes, resolve};
+use crate::rollback;
 use crate::screen::print_json;
 use status::EnsembleStatus;
 
@@ -50,14 +51,16 @@ pub fn members(options: &Members) -> Exit {
 fn run(options: &Members) -> Outcome {
     if options.is_offline() && options.has_connection() {
         let failure =
-            Failure::new("the connection options, such as --admin and --login, do not apply to a stopped server");
+            Failure::new("the connection options, such as --admin and --login, do not apply to a server's files");
         return Err(Failure { code: 2, ..failure.hint("omit them") });
     }
-    if let Some(MembersCommand::Force { file, yes }) = &options.command {
-        return force(file, *yes, options);
-    }
-    if let Some(MembersCommand::Resolve { file, keep, yes }) = &options.command {
-        return resolve(file.as_deref(), keep.map(Sid), *yes, options.credentials.digest().as_deref(), options);
+    match &options.command {
+        Some(MembersCommand::Force { file, yes }) => return force(file, *yes, options),
+        Some(MembersCommand::PrepareRollback { file, cancel }) => return rollback::prepare(file, !cancel, options),
+        Some(MembersCommand::Resolve { file, keep, yes }) => {
+            return resolve(file.as_deref(), keep.map(Sid), *yes, options.credentials.digest().as_deref(), options);
+        }
+        _ => {}
     }
     let (address, security) = (Address::parse(&options.target.connect_string())?, security(&options.target.tls, None)?);
     let four_letter = FourLetterClient::new(security.clone(), address.port());
@@ -92,7 +95,9 @@ fn run_with_session(client: &Client, options: &Members, four_letter: &FourLetter
         MembersCommand::Resize { size, wait } => {
             return resize::resize(client, &current, (*size, Duration::from_secs(*wait)), options, four_letter);
         }
-        MembersCommand::Force { .. } | MembersCommand::Resolve { .. } => unreachable!("these need no client session"),
+        MembersCommand::Force { .. } | MembersCommand::PrepareRollback { .. } | MembersCommand::Resolve { .. } => {
+            unreachable!("these need no client session")
+        }
         MembersCommand::Add { lines } => (Some(lines.join(",")), None),
         MembersCommand::Remove { ids } => (None, Some(leaving(&current, ids)?)),
         MembersCommand::Replace { id, line } => (Some(line.clone()), Some(leaving(&current, &[*id])?)),

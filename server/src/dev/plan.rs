@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
@@ -216,7 +217,7 @@ impl Plan {
 
     fn write_member(&self, member: &Member, old: &str) -> io::Result<()> {
         let data = absolute(&member.dir)?.join("data");
-        fs::create_dir_all(&data)?;
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(&data)?;
         fs::write(data.join("myid"), format!("{}\n", member.sid))?;
         let settings = user_settings(old, &self.settings, member.sid, self.members.len() > 1);
         dynamic::replace(&member.config_file(), (self.config_text(member, &data) + &settings).as_bytes())

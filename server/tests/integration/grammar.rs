@@ -81,8 +81,8 @@ fn every_command_with_credentials_reads_them_from_a_file() {
 fn options_that_cannot_apply_are_refused() {
     for (line, why) in [
         ("may-stop --admin 127.0.0.1:0,127.0.0.1:0", "one server"),
-        ("members force zoo.cfg --server 127.0.0.1:0", "do not apply to a stopped server"),
-        ("members --tls resolve zoo.cfg", "do not apply to a stopped server"),
+        ("members force zoo.cfg --server 127.0.0.1:0", "do not apply to a server's files"),
+        ("members --tls resolve zoo.cfg", "do not apply to a server's files"),
     ] {
         assert_error(&run_quorate(&line.split(' ').collect::<Vec<_>>()), 2, why);
     }

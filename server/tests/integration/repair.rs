@@ -8,7 +8,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use quorate_core::disk::StoredMark;
+use quorate_core::disk::Mark;
 use quorate_core::wire::client::Request;
 
 use crate::http::process::{Client, Server};
@@ -52,7 +52,7 @@ impl Stopped {
         for id in 1..=size {
             wait_until("the watermark to cover the records", || {
                 let mark = fs::read(stopped.dir.join(format!("data{id}/quorate/watermark"))).unwrap_or_default();
-                let last = StoredMark::decode(&mark).zip(stopped.find(id, RECORDS));
+                let last = Mark::decode(&mark).zip(stopped.find(id, RECORDS));
                 last.is_some_and(|(mark, (_, at))| mark.offset > at as u64)
             });
         }

@@ -72,11 +72,12 @@ impl Claims {
         self.may_be_incomplete[n] |= last == Some(&b'B');
     }
 
-    /// Notes whether server `n` starts without a watermark that a fault has removed. Its history may be whole again.
+    /// Notes whether a fault has cost server `n` its watermark when it starts. Its history may be whole again.
     fn note_lost_watermark(&mut self, world: &World<'_>, n: usize) {
         let node = &world.nodes[n];
-        let is_missing = node.disk.bytes(&FileName::new(Dir::Side, "watermark")).is_none();
-        self.may_be_incomplete[n] |= is_missing && node.ground_truth.damage_count > 0;
+        let file = FileName::new(Dir::Side, "watermark");
+        let is_lost = node.disk.bytes(&file).is_none() || node.disk.is_damaged(&file);
+        self.may_be_incomplete[n] |= is_lost && node.ground_truth.damage_count > 0;
     }
 
     /// Checks the configuration with which server `n` votes, and that it doubts its disk only with cause. Doubt excuses

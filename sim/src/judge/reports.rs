@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use quorate_core::disk::inspect::{Finding, LogCheck, log_zxid, snapshot_zxid};
+use quorate_core::disk::inspect::{LogCheck, Verdict, log_zxid, snapshot_zxid};
+use quorate_core::disk::{Mark, StoredState};
 use quorate_core::event::{AdminCommand, Dir, Event, FileName, Health, Input, Port, Role};
 use quorate_core::front::FrontStats;
 use quorate_core::histogram::Histogram;
@@ -182,14 +183,15 @@ fn inspect(disk: &SimDisk) -> Option<Zxid> {
     let mut logs: Vec<(Zxid, &str)> = disk.names(Dir::Log).filter_map(|name| Some((log_zxid(name)?, name))).collect();
     logs.sort_unstable();
     let needed = &logs[logs.iter().rposition(|(first, _)| *first <= base).unwrap_or(0)..];
-    let mut check = LogCheck::new(base, disk.bytes(&FileName::new(Dir::Side, "watermark")));
+    let mark = disk.bytes(&FileName::new(Dir::Side, "watermark")).and_then(Mark::decode);
+    let mut check = LogCheck::new(base, &[], mark, StoredState::default());
     for (i, (_, name)) in needed.iter().enumerate() {
         let bytes = disk.bytes(&FileName::new(Dir::Log, name))?;
         check.begin_file(name, bytes.len() as u64, i + 1 == needed.len());
         check.feed(Bytes::copy_from_slice(bytes), true, &mut |_, _| {});
     }
     let last = check.last();
-    (check.finish() == Finding::Whole).then_some(last)
+    (check.finish() == Verdict::Whole).then_some(last)
 }
 
 /// Checks the trees and the files of the healed servers at the end of a run.

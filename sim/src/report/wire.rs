@@ -362,7 +362,7 @@ fn quorum(bytes: &[u8], up: &mut bool, reading: &mut DecodeState, decoded: &mut 
         Ok(None) => return None,
         Err(_) => return unknown(reading, bytes),
     };
-    let is_extension = (kind::TRANSFEREE..=kind::CONTACT).contains(&packet.kind);
+    let is_extension = (kind::TRANSFEREE..=kind::PASSWORDS).contains(&packet.kind);
     if !is_extension && !(kind::REQUEST..=kind::INFORM_AND_ACTIVATE).contains(&packet.kind) {
         return unknown(reading, bytes);
     }
@@ -397,7 +397,9 @@ fn describe_packet(packet: &Packet<'_>) -> String {
             Some(request) => format!("{name} {request}"),
             None => name.to_owned(),
         },
-        (kind::PING | kind::CONTACT | kind::SYNC | kind::REVALIDATE | kind::UPTODATE, _) => name.to_owned(),
+        (kind::PING | kind::CONTACT | kind::SYNC | kind::REVALIDATE | kind::UPTODATE | kind::PASSWORDS, _) => {
+            name.to_owned()
+        }
         (kind::NEWLEADER | kind::LEADERINFO | kind::FOLLOWERINFO | kind::OBSERVERINFO, _) => {
             format!("{name} epoch {}", packet.zxid.epoch())
         }

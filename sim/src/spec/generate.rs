@@ -24,6 +24,8 @@ use kinds::Kind;
 const PRODUCTION_ONE_IN: u64 = 16;
 /// One in this many of the other seeds has an operator's mishaps.
 const MISHAPS_ONE_IN: u64 = 40;
+/// One in this many of the other seeds has accidents with volumes. It is cheap, and few such runs can lose a write.
+const ACCIDENTS_ONE_IN: u64 = 12;
 /// One in this many of the remaining seeds is a production run with episodes. It costs about three other runs.
 const EPISODES_ONE_IN: u64 = 16;
 /// The share of runs, per thousand, in which the page cache hides bit rot.
@@ -52,6 +54,9 @@ fn generate(seed: u64) -> RunSpec {
     }
     if stream(seed, "has mishaps").below(MISHAPS_ONE_IN) == 0 {
         return mishaps::generate(seed);
+    }
+    if stream(seed, "has accidents").below(ACCIDENTS_ONE_IN) == 0 {
+        return mishaps::generate_accidents(seed);
     }
     if stream(seed, "has episodes").below(EPISODES_ONE_IN) == 0 {
         return production::episodes::generate(seed);

@@ -74,6 +74,7 @@ pub(crate) fn peer_config(
         // The world sets this, because operators change it.
         join: None,
         knobs: settings.knobs,
+        entropy: [0; 16],
         seed: Stream::new(spec.seed, Purpose::Peer, ((u64::from(incarnation) + 1) << 32) | node as u64).any(),
         // The checks need these events.
         trace: true,

@@ -71,6 +71,7 @@ pub(crate) struct Application {
     paused: Vec<bool>,
     is_healed: bool,
     servers: Settings,
+    passwords: BTreeSet<(SessionId, Vec<u8>)>,
     pub(crate) events: Vec<Event>,
     /// By the id of the fault.
     pub(crate) hits: BTreeMap<u32, Hit>,
@@ -261,7 +262,8 @@ impl World<'_> {
         let application = &mut self.application;
         let Some(conn) = application.conns.get_mut(&id) else { return };
         let (journal, dropped, servers) = (&mut self.journal, &mut self.faults.dropped, &application.servers);
-        let mut ctx = ObserverCtx { now: self.now, journal, dropped, servers, out: Relayed::default() };
+        let passwords = &mut application.passwords;
+        let mut ctx = ObserverCtx { now: self.now, journal, dropped, servers, passwords, out: Relayed::default() };
         step(conn, &mut ctx);
         let (c, out) = (conn.client, ctx.out);
         for rule in &self.faults.dropped {

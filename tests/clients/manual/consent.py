@@ -156,7 +156,7 @@ def serving_member(context: Context) -> None:
     with_client(first, lambda client: client.create("/ours"))
     command = [str(first.binary), "members", "resolve", str(first.cfg), "--keep", "2", "--yes"]
     with subprocess.Popen(command, stdout=subprocess.DEVNULL) as killed:
-        until("the request", (first.data / "quorate/resolution.request").exists)
+        until("the request", (first.data / "quorate/request").exists)
         killed.kill()
     for host in others:
         equal(host.stop(), None, "the stop")

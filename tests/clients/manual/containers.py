@@ -20,7 +20,7 @@ class Container(Server):
 
     @property
     def command(self) -> list[str]:
-        environment = self.variables | {
+        environment = {
             "PATH": os.environ["PATH"],
             "QUORATE": str(binary(self.context)),
             "ZOO_MY_ID": str(self.sid),
@@ -29,7 +29,7 @@ class Container(Server):
             "ZOO_CFG_clientPortAddress": "127.0.0.1",
             **dict.fromkeys(("ZOO_DATA_DIR", "ZOO_DATA_LOG_DIR"), str(self.data)),
             **dict.fromkeys(("ZOO_CONF_DIR", "ZOOCFGDIR", "ZOO_LOG_DIR"), str(self.conf)),
-        }
+        } | self.variables
         # The full path of zkServer.sh keeps the entrypoint from switching to the image's user.
         scripts = [str(ROOT / "packaging" / name) for name in ("image/entrypoint", "bin/zkServer.sh")]
         return ["env", "-i", *(f"{name}={value}" for name, value in environment.items()), *scripts, "start-foreground"]

@@ -259,8 +259,10 @@ def upgrade_and_roll_back(context: Context) -> None:
     start(site, "snapCount=50\n" + lines(3))
     writer = Writer(context, site)
     writer.client.retry(writer.client.create, "/session", ephemeral=True)
-    upgrade, roll_back, _ = blocks("upgrading.md", "Rolling upgrade")
+    upgrade, prepare, roll_back, _ = blocks("upgrading.md", "Rolling upgrade")
     for install, expected in ((upgrade, binary(context)), (roll_back, released), (upgrade, binary(context))):
+        if install == roll_back:
+            site[0].shell(prepare)
         for host in leader_last(site):
             host.shell(install)
             restart(host)

@@ -91,6 +91,8 @@ def _leader_last(servers: Ensemble) -> list[Server]:
 
 
 def _restart(servers: Ensemble, server: Server, kind: str) -> None:
+    if kind == "java" and all(each.kind == "quorate" for each in servers.servers):
+        server.prepare_rollback()
     complaint = server.stop(patience_s=120)
     check(complaint is None, str(complaint))
     server.kind = kind

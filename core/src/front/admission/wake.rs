@@ -56,6 +56,7 @@ inputs! {
     pub(crate) fn close_without_contact(silence: Millis) => on_close_without_contact;
     pub(crate) fn drain_all() => on_drain_all;
     pub(crate) fn shed(percent: u8) => on_shed;
+    pub(crate) fn renew_passwords() => on_renew_passwords;
 }
 
 impl Front {

@@ -42,7 +42,7 @@ impl Peer {
         if stored.is_none() && self.replica.awaited_server().is_some() {
             // The members were set aside with the history.
             joining.members = Members::Unknown;
-            joining.probes.forget(|_| true, out);
+            self.probes.forget(|_| true, out);
             return self
                 .election
                 .iter_mut()
@@ -91,7 +91,7 @@ impl Peer {
     /// Adopts or founds an ensemble, if the responses to the probes allow that. Otherwise returns why not.
     pub(super) fn find_members(&mut self, now: Now, out: &mut Outbox) -> Option<Advice> {
         let joining = self.joining.as_ref().filter(|_| self.awaits_members() && self.takes_decisions())?;
-        let (options, responses) = (&joining.options, joining.probes.responses());
+        let (options, responses) = (&joining.options, self.probes.responses());
         let own = Newcomer {
             options,
             size: joining.usable_size(),

@@ -9,6 +9,7 @@ use crate::config::{Ensemble, SizeSource};
 use crate::event::Health;
 use crate::ids::{Now, Sid};
 use crate::join::advice::Advice;
+use crate::join::report::reports;
 use crate::join::{FOUNDER, JoinStatus, is_desired, resize};
 use crate::mutant::plant;
 use crate::peer::standoff::STALLED_TICKS;
@@ -57,7 +58,7 @@ impl Peer {
             return Some(advice.clone());
         }
         let Some(active) = self.known_members() else { return of_decision };
-        let foreigners = self.foreigners(joining);
+        let foreigners = self.foreigners();
         let named = (!foreigners.is_empty()).then(|| Advice::Foreigners(foreigners.keys().copied().collect()));
         if self.serves_with_leader() {
             plant!(self.replica.cfg.mutants, FounderIsForgotten => return named.or(of_decision));
@@ -71,16 +72,13 @@ impl Peer {
             !Tally::of(&self.replica.verifier, |sid| !foreigners.contains_key(&sid)).is_quorum(&self.replica.verifier);
         let outsider =
             foreigners.iter().find(|(_, has_leader)| **has_leader && is_out).map(|(sid, _)| Advice::Outsider(*sid));
-        let is_stalled = matches!(self.state, State::Looking { since, .. }
-            if now.mono_ms - since >= STALLED_TICKS * self.replica.cfg.timing.tick_ms);
-        outsider.or_else(|| self.stall_advice(joining, active).or(named).filter(|_| is_stalled))
+        outsider.or_else(|| self.stall_advice(joining, active).or(named).filter(|_| self.is_stalled(now)))
     }
 
     /// Returns each server of another ensemble that is in contact with this one, and whether it has a leader.
-    fn foreigners(&self, joining: &Joining) -> BTreeMap<Sid, bool> {
-        let responded = joining.probes.responses().iter().filter_map(|(sid, report)| Some((*sid, report.as_ref()?)));
-        let responded = responded.filter(|(_, report)| report.is_foreign_to(self.identity()));
-        let called = joining.foreign_callers.iter().map(|(sid, (has_leader, _))| (*sid, *has_leader));
+    pub(in crate::peer) fn foreigners(&self) -> BTreeMap<Sid, bool> {
+        let responded = reports(self.probes.responses()).filter(|(_, report)| report.is_foreign_to(self.identity()));
+        let called = self.joining.iter().flat_map(|it| &it.foreign_callers).map(|(sid, (leads, _))| (*sid, *leads));
         let connected = self.election.iter().flat_map(|election| election.foreigners());
         called.chain(connected).chain(responded.map(|(sid, report)| (sid, report.is_serving()))).collect()
     }

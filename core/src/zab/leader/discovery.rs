@@ -184,6 +184,7 @@ impl Leader {
     fn extension(&self) -> LeaderExtension {
         LeaderExtension {
             pings: true,
+            sends_passwords: true,
             keeper_writes: self.keeper_writes,
             inherits: self.inherited.is_some() && !self.established(),
             logs_moves_since: self.logs_moves_since,

@@ -84,6 +84,8 @@ pub struct Handler {
     pub ours: bool,
     /// Whether the learner sends heartbeat PINGs until UPTODATE, even while its disk is busy.
     pub beats: bool,
+    /// Whether the learner can check secret session passwords.
+    pub(crate) checks_passwords: bool,
     /// Whether the learner reported its health as `Doubtful`: it may have lost the end of its log.
     pub doubtful: bool,
     /// Whether the learner reported its health as `Empty`: it has no history and may have lost its data.
@@ -183,6 +185,7 @@ impl Handler {
             is_foreign: false,
             verdict: None,
             shares_epoch: None,
+            checks_passwords: false,
             rejected: None,
             claimed: Zxid::ZERO,
             stage: Stage::Info,

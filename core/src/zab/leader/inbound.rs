@@ -13,11 +13,12 @@ use crate::lineage::{Claim, Samples};
 use crate::mutant::plant;
 use crate::request::QueuedRequest;
 use crate::session::Origin;
+use crate::session::Passwords;
 use crate::wire::opcode::{Opcode, WriteOp};
 use crate::wire::packet::{ForwardedRequest, LearnerInfo, Packet, PacketKind, decode_ack_epoch, decode_touches, kind};
 use crate::zab::extensions::{
     FLAG_ADDRESS, FLAG_AWAITS_MOVES, FLAG_CLAIM, FLAG_CONTACT, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, FLAG_HOLDS,
-    FLAG_LOG_END, FLAG_PRE_VOTE, FLAG_SAMPLES, QUORATE_MARKER, decode_observer_id,
+    FLAG_LOG_END, FLAG_PASSWORDS, FLAG_PRE_VOTE, FLAG_SAMPLES, PasswordNews, QUORATE_MARKER, decode_observer_id,
 };
 use crate::zab::leader::handler::{Handler, Stage};
 use crate::zab::leader::{Leader, Mode, Response};
@@ -119,7 +120,7 @@ impl Leader {
         let claim = has(FLAG_CLAIM).then(|| Claim::decode(&mut extra)).flatten();
         let samples = has(FLAG_SAMPLES).then(|| Samples::decode(&mut extra)).flatten();
         h.damaged_log_end = has(FLAG_LOG_END).then(|| extra.i64().ok().zip(extra.i64().ok().map(Zxid))).flatten();
-        h.address = extra.i32().ok().filter(|_| has(FLAG_ADDRESS)).map(|checksum| checksum as u32);
+        h.address = has(FLAG_ADDRESS).then(|| extra.i32().ok()).flatten().map(|checksum| checksum as u32);
         h.empty = has(FLAG_EMPTY);
         if self.is_visitor(info.sid, h.address, ctx) {
             return Err(CloseReason::Refused(
@@ -154,6 +155,7 @@ impl Leader {
         if !h.liveness.pre_votes {
             self.stop_pre_votes(ctx);
         }
+        self.meet(h, info.sid, has(FLAG_PASSWORDS).then(|| Passwords::decode(&mut extra)).flatten(), ctx);
         h.doubtful = has(FLAG_DOUBTFUL);
         h.accepted = p.zxid.epoch();
         self.learner_info(h, ctx);
@@ -218,6 +220,10 @@ impl Leader {
                 let origin = Origin::forwarded(h.speaks_for(p.zxid), h.sid);
                 let ForwardedRequest { session, cxid, op, .. } = request;
                 ctx.effects.push(Effect::Request(QueuedRequest { session, cxid, op, body, ids, origin }));
+            }
+            PacketKind::Passwords => {
+                let news = PasswordNews::decode(p.zxid, p.data.unwrap_or_default());
+                news.into_iter().for_each(|news| ctx.effects.push(Effect::PasswordNews(news)));
             }
             PacketKind::TakeOver => {
                 let to = Reader::new(p.data.unwrap_or_default()).i64().map_err(undecodable)?;

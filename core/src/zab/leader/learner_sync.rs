@@ -287,6 +287,7 @@ impl Leader {
         h.advances(ctx.now.mono_ms);
         let text = self.configuration(ctx);
         h.send_shared(ctx.out, kind::NEWLEADER, Zxid::new(self.epoch, 0), &text);
+        h.send_passwords(ctx);
         h.handed = h.queued();
     }
 

@@ -12,6 +12,7 @@ mod inbound;
 mod invariants;
 mod lag;
 mod learner_sync;
+mod passwords;
 #[cfg(feature = "mutants")]
 mod planted;
 pub(crate) mod reconfig;

@@ -39,7 +39,7 @@ use crate::wire::txn::decode_record;
 use crate::wire::txnlog::Record;
 use crate::zab::extensions::{
     FLAG_ADDRESS, FLAG_AWAITS_MOVES, FLAG_CLAIM, FLAG_CONTACT, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, FLAG_HOLDS,
-    FLAG_LOG_END, FLAG_PRE_VOTE, FLAG_SAMPLES, LeaderExtension, QUORATE_MARKER,
+    FLAG_LOG_END, FLAG_PASSWORDS, FLAG_PRE_VOTE, FLAG_SAMPLES, LeaderExtension, PasswordNews, QUORATE_MARKER,
 };
 use crate::zab::{Ctx, Effect, Listing, disk_is_behind, log, packet_max, send_packet};
 use batches::Batches;
@@ -322,10 +322,12 @@ impl Learner {
         let pre_vote = if ctx.cfg.timing.leader_timeout_ms > 0 { FLAG_PRE_VOTE } else { 0 };
         let holds = if self.holds_clients { FLAG_HOLDS } else { 0 };
         let address = if self.listing.address.is_some() { FLAG_ADDRESS } else { 0 };
-        data.put_i32(FLAG_HEARTBEATS | FLAG_CLAIM | FLAG_SAMPLES | history | failover | pre_vote | holds | address);
+        let always = FLAG_HEARTBEATS | FLAG_CLAIM | FLAG_SAMPLES | FLAG_PASSWORDS;
+        data.put_i32(always | history | failover | pre_vote | holds | address);
         self.put_claim(&mut data, ctx);
         log_end.into_iter().flat_map(|(epoch, zxid)| [epoch, zxid.0]).for_each(|field| data.put_i64(field));
         self.listing.address.into_iter().for_each(|checksum| data.put_i32(checksum as i32));
+        ctx.disk.passwords().encode(&mut data);
         let packet_kind = if self.is_observer() { kind::OBSERVERINFO } else { kind::FOLLOWERINFO };
         let accepted = Zxid::new(ctx.disk.accepted_epoch(), 0);
         self.stage = Stage::LeaderInfo;
@@ -604,6 +606,9 @@ impl Learner {
                     return Err(CloseReason::Refused("a reconfiguration has designated another leader"));
                 }
             }
+            PacketKind::Passwords => {
+                ctx.effects.push(Effect::Passwords(Bytes::copy_from_slice(p.data.unwrap_or_default())));
+            }
             PacketKind::Successor => self.successor = Some((Zxid::ZERO, decode_activation(p)?.0)),
             // Like ZooKeeper, which only logs them, ignore unexpected packet types (docs/protocol/quorum.md 3).
             PacketKind::Ack
@@ -734,6 +739,15 @@ impl Learner {
 
     const fn leader_runs_quorate(&self) -> bool {
         self.extension.is_some()
+    }
+    pub(crate) const fn leader_sends_passwords(&self) -> bool {
+        matches!(self.extension, Some(LeaderExtension { sends_passwords: true, .. }))
+    }
+    pub(crate) fn pass_on(&mut self, news: PasswordNews, ctx: &mut Ctx<'_>) {
+        if self.is_up() && self.leader_sends_passwords() {
+            let (zxid, data) = news.encode();
+            self.send(ctx, kind::PASSWORDS, zxid, Some(&data));
+        }
     }
     const fn leader_pings(&self) -> bool {
         matches!(self.extension, Some(LeaderExtension { pings: true, .. }))

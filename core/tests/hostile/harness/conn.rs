@@ -213,7 +213,7 @@ impl Conn {
         }
         let timing = &cfg.timing;
         assert!((timing.min_session_ms..=timing.max_session_ms).contains(&timeout.into()), "{timeout} ms");
-        assert_eq!(secret, password(SessionId(session)), "the password must match the session");
+        assert_ne!(secret, password(SessionId(session)), "the password must not follow from the id");
         if requested != 0 {
             assert_eq!(session, requested, "the resumed session must be the requested one");
             assert_eq!(secret, given, "a session must not be resumed with a wrong password");

@@ -17,7 +17,7 @@ pub enum Op {
         flag: bool,
     },
     /// Opens a new connection that resumes the session of slot `of`, which may be its own. If `of` is at least `SLOTS`,
-    /// it guesses the next session id and uses the matching password, because session ids are not secret.
+    /// it guesses the next session id and has the matching password, which is the worst case.
     Resume {
         slot: usize,
         of: usize,

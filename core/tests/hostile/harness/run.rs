@@ -7,7 +7,6 @@ use quorate_core::config::PeerConfig;
 use quorate_core::error::CloseReason;
 use quorate_core::ids::{LinkId, SessionId, Zxid};
 use quorate_core::wire::client::{ConnectRequest, Request, check_body};
-use quorate_core::wire::password::password;
 
 use super::cluster::{ClientEvent, Cluster};
 use super::conn::{Conn, Tally};
@@ -161,7 +160,7 @@ impl Run {
     fn handshake(&mut self, slot: usize, session: SessionId, read_only: Option<bool>) {
         self.hang_up(slot);
         self.open(slot);
-        let secret = password(session);
+        let secret = self.cluster.peer().session_password(session);
         let request = ConnectRequest {
             protocol: 0,
             last_zxid_seen: Zxid::ZERO,

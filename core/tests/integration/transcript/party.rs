@@ -8,7 +8,6 @@ use quorate_core::jute::Put;
 use quorate_core::wire::client::{ConnectRequest, ConnectResponse, Create, Request, next_frame};
 use quorate_core::wire::notification::{ElectionHandshake, Notification, Vote, VoterState};
 use quorate_core::wire::packet::{ForwardedRequest, LearnerInfo, Packet, kind};
-use quorate_core::wire::password::password;
 use quorate_core::wire::records::{Acl, op, perm};
 
 use crate::transcript::printer::zxid;
@@ -21,6 +20,7 @@ use crate::transcript::{MARKER, files};
 pub struct Client {
     pub server: String,
     session: i64,
+    password: [u8; 16],
     xid: i32,
 }
 
@@ -67,8 +67,8 @@ impl Script {
             "reconnect" => self.client_connect(w, name, args),
             // Open a second connection with another client's session.
             "resume" => {
-                let session = self.session(args.word(1)).0;
-                self.clients.insert(name.into(), Client { session, ..Client::default() });
+                let Client { session, password, .. } = self.clients[args.word(1)];
+                self.clients.insert(name.into(), Client { session, password, ..Client::default() });
                 self.client_connect(w, name, args);
             }
             "drop" => {
@@ -86,7 +86,7 @@ impl Script {
         let client = self.clients.get_mut(name).expect("connect comes before reconnect");
         client.server = args.word(0).into();
         let session = SessionId(client.session);
-        let secret = if session.0 == 0 || args.flag("wrong") { [0; 16] } else { password(session) };
+        let secret = if args.flag("wrong") { [0; 16] } else { client.password };
         let request = ConnectRequest {
             protocol: 0,
             last_zxid_seen: Zxid(args.number("seen", 0)),
@@ -110,7 +110,7 @@ impl Script {
         if let Ok(Some(frame)) = next_frame(bytes, 1 << 20)
             && let Ok(response) = ConnectResponse::decode(frame)
         {
-            client.session = response.session.0;
+            (client.session, client.password) = (response.session.0, response.password);
         }
     }
 

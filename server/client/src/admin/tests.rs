@@ -58,7 +58,7 @@ fn a_request_has_its_path_host_and_credentials() {
     let client = mock(move |head, _| sender.send(head).unwrap()).with_login(Some("bob:sécret"));
     assert!(client.send(Method::POST, "resolve?keep=1").is_err());
     let expected = format!(
-        "POST /commands/resolve?keep=1 HTTP/1.1\nHost: {}\nConnection: close\nContent-Length: 0\n\
+        "POST /commands/resolve?keep=1 HTTP/1.1\nHost: {}\nConnection: close\nSec-Quorate: 1\nContent-Length: 0\n\
          Authorization: digest bob:sécret\n",
         client.address
     );

@@ -334,6 +334,7 @@ impl Cluster {
             findings.extend(self.rows.iter().filter_map(repair_finding));
             findings.extend(super::findings(seen, quorum));
             findings.extend(self.rows.iter().filter_map(wait_finding));
+            findings.extend(self.rows.iter().find_map(rollback_finding));
             findings.extend(self.size_findings());
             findings.extend(self.memory_finding());
             (super::verdict(seen, quorum, &findings), findings)
@@ -375,6 +376,13 @@ fn wait_finding(row: &MemberStatus) -> Option<Finding> {
         None => ("has an outdated list", restart_obstacle(row)?, "remove the former members from its zoo.cfg."),
     };
     Some(super::size::attention(format!("s{} {state}", row.sid), &why, remedy))
+}
+
+fn rollback_finding(row: &MemberStatus) -> Option<Finding> {
+    row.status.as_ref().filter(|status| status.session_passwords.is_for_rollback())?;
+    let why = "session passwords follow from the ids, so any client can take over another's session";
+    let remedy = "roll back, or run `quorate members prepare-rollback ZOO.CFG --cancel` on a member.";
+    Some(super::size::attention("A rollback is prepared".to_owned(), why, remedy))
 }
 
 fn repair_finding(row: &MemberStatus) -> Option<Finding> {

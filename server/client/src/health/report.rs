@@ -4,6 +4,7 @@ use quorate_core::disk::FileStatus;
 use quorate_core::event::Role;
 use quorate_core::ids::{Epoch, Millis, Sid, Zxid};
 use quorate_core::join::JoinStatus;
+use quorate_core::session::PasswordStage;
 use quorate_support::server_history::History;
 use serde::{Deserialize, Serialize};
 
@@ -142,6 +143,8 @@ pub struct ServerStatus {
     pub waiting_for: Option<String>,
     /// The listed servers for which it would wait after a restart, before it may lead.
     pub awaited_after_restart: Vec<Sid>,
+    /// Which session passwords the server gives out.
+    pub session_passwords: PasswordStage,
     /// When the data files were last verified, and what has been repaired.
     pub files: Option<FileStatus>,
     /// The state of the server's self-managed membership, or `None` without `--join`.

@@ -12,7 +12,8 @@ fn defaults_are_those_of_the_library() {
     let c = good("dataDir=DATA\nclientPort=2181\n");
     let mut config = PeerConfig::default();
     // Each server has its own id and seed, and the budgets follow the memory of the machine.
-    (config.sid, config.seed) = (c.peer.sid, c.peer.seed);
+    (config.sid, config.seed, config.entropy) = (c.peer.sid, c.peer.seed, c.peer.entropy);
+    assert_ne!(config.entropy, good("dataDir=DATA\nclientPort=2181\n").peer.entropy);
     config.limits.window_bytes = c.peer.limits.window_bytes;
     config.limits.learner_queue_bytes = c.peer.limits.learner_queue_bytes;
     config.limits.memory = c.peer.limits.memory.clone();

@@ -21,13 +21,15 @@ use super::{lock, origin};
 use crate::audit;
 use crate::status::four_letter::NOT_SERVING;
 
-/// What a route requires of its caller. From `Status` on, each level includes the levels before it, other than
+/// What a route requires of its caller. From `Metrics` on, each level includes the levels before it, other than
 /// `Console`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Requirement {
     /// The request must not come from a web page of another site. There is no other requirement.
     Probe,
     /// The caller needs a client certificate if `admin.needClientAuth` is set.
+    Metrics,
+    /// The request must not come from a page that has reached this server by DNS rebinding.
     Status,
     /// The request must use a host name that is allowed for the console. The console's handlers check the ACL of each
     /// znode.
@@ -263,15 +265,16 @@ impl Access {
     fn check(&self, need: Requirement, request: &Request, caller: &mut Caller) -> Result<(), Denial> {
         let config = &*self.config;
         origin::check_origin(&config.http.console, request)?;
-        if need >= Requirement::Status && config.http.need_certificate && !caller.passed_handshake() {
+        if need >= Requirement::Metrics && config.http.need_certificate && !caller.passed_handshake() {
             let why = "a client certificate is required (admin.needClientAuth=true): use https:// and present one. Only \
                  health probes are served without it";
             return Err(Denial::new(403, why));
         }
         match need {
-            Requirement::Probe | Requirement::Status => return Ok(()),
+            Requirement::Probe | Requirement::Metrics => return Ok(()),
+            Requirement::Status if origin::check_command_host(config, request).is_ok() => return Ok(()),
             Requirement::Console => return origin::check_console_host(&config.http.console, request, caller.remote),
-            Requirement::Paths | Requirement::Change | Requirement::Administrator | Requirement::Super => {}
+            _ => {}
         }
         if need >= Requirement::Change && origin::is_cross_site(request) {
             return Err(origin::cross_site_denial());
@@ -282,7 +285,9 @@ impl Access {
         if !(has_known_password || caller.passed_handshake()) || request.header("origin").is_some() {
             origin::check_command_host(config, request)?;
         }
-        if !caller.is_administrator(config) {
+        if need == Requirement::Status {
+            return Ok(());
+        } else if !caller.is_administrator(config) {
             caller.check_client_requirements(config)?;
         } else if !caller.remote.is_loopback() {
             // An administrator needs no enforced scheme: HTTP has no SASL, and such servers need backups too.

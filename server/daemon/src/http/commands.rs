@@ -136,7 +136,7 @@ static COMMANDS: &[Command] = &[
     command("leader", &["lead"], Requirement::Status, a::leader),
     in_console("may_stop", &[], Requirement::Probe),
     command("membership", &[], Requirement::Probe, a::membership),
-    command("monitor", &["mntr"], Requirement::Status, a::monitor),
+    command("monitor", &["mntr"], Requirement::Metrics, a::monitor),
     command("observer_connection_stat_reset", &["orst"], Requirement::Change, a::reset_observers),
     command("observers", &["obsr"], Requirement::Status, a::observers),
     command("ready", &[], Requirement::Probe, a::ready),

@@ -54,7 +54,8 @@ pub(super) fn check_console_host(config: &Console, request: &Request, remote: Ip
 }
 
 /// Refuses a host name that another site could control. Addresses and names without a dot cannot be registered in
-/// public DNS, so scripts may use them, as well as every name in the configuration.
+/// public DNS, so scripts may use them, as well as every name in the configuration. Quorate's own
+/// commands may use any name, because a browser lets no page send their header.
 pub(super) fn check_command_host(config: &ServerConfig, request: &Request) -> Result<(), Denial> {
     let name = host_of(&request.authority);
     let console = &config.http.console;
@@ -63,7 +64,8 @@ pub(super) fn check_command_host(config: &ServerConfig, request: &Request) -> Re
     let bound = [config.http.admin.as_ref().map(|port| &port.bind), config.client.as_ref()];
     let bound = bound.into_iter().flatten().filter_map(|bind| bind.host.as_deref());
     let mut own = members.chain(console.servers.values().map(String::as_str)).chain(bound).map(host_of);
-    if !name.contains('.')
+    if request.header("sec-quorate").is_some()
+        || !name.contains('.')
         || name.parse::<IpAddr>().is_ok()
         || console.hosts.contains(&name)
         || own.any(|own| own == name)

@@ -1,5 +1,6 @@
 //! Keeps long listings, such as that of all watches, from delaying health checks and other servers.
 
+use std::cell::LazyCell;
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -9,12 +10,15 @@ use quorate_core::event::Role;
 use quorate_core::join::JoinStatus;
 use quorate_core::peer::Peer;
 
+use quorate_core::front::identity::meets_enforced;
+
 use crate::advice::with_file_name;
 use crate::memory::Account;
 use crate::status::open_listings::{Key, ListingReader, OpenListings};
 use crate::status::peer::PeerStatusProvider;
 use crate::status::rows::{Listing, Rows, Subject};
 use crate::status::{StatusProvider as _, four_letter, keeper_words};
+use crate::visibility::Viewer;
 
 /// A query that runs for longer than this counts as a hung thread.
 const BUSY_MAX: Duration = Duration::from_secs(30);
@@ -121,8 +125,11 @@ impl WordResponder {
     pub(crate) fn listing(&self, word: [u8; 4], source: &PeerStatusProvider<'_>) -> Option<ListingReader> {
         let is_listing = matches!(&word, b"cons" | b"dump" | b"mntr" | b"stat" | b"wchc" | b"wchp" | b"wchs");
         let build = || {
-            // Words carry no credentials. An operator who enables one shows its paths to every client.
-            let listing = four_letter::listing(word, source, |subject| Rows::of(subject, source.peer, |_| true));
+            // Words carry no credentials, so they show what a client without any could list.
+            let is_admitted = meets_enforced(&[], &source.peer.config().features.auth);
+            let viewer = LazyCell::new(|| Some(Viewer::new(source.peer, &[])).filter(|it| !it.sees_everything()));
+            let visible = |path: &str| is_admitted && viewer.is_none_or(|it| it.closed_ancestor(path).is_none());
+            let listing = four_letter::listing(word, source, |subject| Rows::of(subject, source.peer, visible));
             listing.unwrap_or_else(|| Listing::text(four_letter::response(word, source.config, source)))
         };
         let subject = match &word {

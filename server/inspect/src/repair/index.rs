@@ -7,8 +7,8 @@ use std::io::{self, Seek as _, SeekFrom};
 use std::ops::ControlFlow;
 use std::os::unix::fs::FileExt as _;
 
-use quorate_core::disk::inspect::{Finding, LogCheck, SEARCH_PAYLOAD_MAX};
-use quorate_core::disk::{StoredMark, stored_ensemble};
+use quorate_core::disk::inspect::{LogCheck, SEARCH_PAYLOAD_MAX, Verdict};
+use quorate_core::disk::{Mark, StoredState, stored_ensemble};
 use quorate_core::ids::{Epoch, Zxid};
 use quorate_core::lineage::EnsembleId;
 use quorate_core::wire::snapshot::{NullSink, Trailer};
@@ -96,7 +96,7 @@ pub(super) struct Index<'a> {
     pub(super) changes: Vec<EpochChange>,
     /// The end of the log, unless the directory has none.
     pub(super) tail: Option<Unreadable>,
-    pub(super) mark: StoredMark,
+    pub(super) mark: Mark,
     pub(super) ensemble: Option<EnsembleId>,
 }
 
@@ -285,10 +285,10 @@ fn unreadable_end(mut file: &File, from: u64) -> io::Result<Option<Unreadable>> 
         let mut log = txnlog::file_header().to_vec();
         log.resize(HEADER_LEN + end.bytes as usize, 0);
         file.read_exact_at(&mut log[HEADER_LEN..], from)?;
-        let mut check = LogCheck::new(Zxid::ZERO, None);
+        let mut check = LogCheck::new(Zxid::ZERO, &[], None, StoredState::default());
         check.begin_file("", log.len() as u64, true);
         check.feed(log.into(), true, &mut |_, _| {});
-        end.is_interrupted = matches!(check.finish(), Finding::Torn { interrupted: true, .. });
+        end.is_interrupted = matches!(check.finish(), Verdict::Torn(tear) if tear.interrupted);
     }
     // One changed byte in the padding is not the remains of a record.
     Ok((nonzero > 1).then_some(end))

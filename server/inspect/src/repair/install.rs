@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use quorate_core::disk::KEPT_DIR;
-use quorate_core::disk::StoredMark;
+use quorate_core::disk::Mark;
 use quorate_core::disk::inspect::{log_zxid, renamed_log};
 use quorate_core::event::{Dir, DiskOp, FileName};
 use quorate_core::ids::Zxid;
@@ -145,7 +145,7 @@ impl<'a> Installation<'a> {
     fn switch(&mut self, dir: &Index<'_>, history: &History<'_>, proof: &Proof, old: &[FileName]) {
         let DataDirs { data, log, side, .. } = self.dirs;
         let first = history.records.first().map(|entry| entry.zxid);
-        let mark = StoredMark {
+        let mark = Mark {
             file: first.unwrap_or_default(),
             zxid: history.end,
             offset: first.map_or(0, |_| {

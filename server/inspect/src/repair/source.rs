@@ -8,7 +8,7 @@ use quorate_config::data_dir::{VERSION_DIR, unfinished_restore};
 use quorate_config::{Environment, load};
 use quorate_core::config::PeerConfig;
 use quorate_core::disk::inspect::{log_zxid, snapshot_zxid};
-use quorate_core::disk::{MEMBERS_FILE, StoredMark};
+use quorate_core::disk::{MEMBERS_FILE, Mark};
 use quorate_net::DataDirs;
 use quorate_support::input::{self, Limit};
 use quorate_support::text;
@@ -109,8 +109,8 @@ impl Source {
         user.map_or(Ok(()), |pid| Err(format!("process {pid} has a log open; stop the server first")))
     }
 
-    pub(super) fn mark(&self) -> Result<Option<StoredMark>> {
-        Ok(self.side_file(WATERMARK)?.as_deref().and_then(StoredMark::decode))
+    pub(super) fn mark(&self) -> Result<Option<Mark>> {
+        Ok(self.side_file(WATERMARK)?.as_deref().and_then(Mark::decode))
     }
 
     /// Reads a file in `quorate/`. One that cannot be read counts as empty, and therefore as corrupt.

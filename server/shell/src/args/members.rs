@@ -20,6 +20,7 @@ pub const MEMBERS_EXAMPLES: &str = "Examples:
   quorate members resolve --admin zk1:8080 --dry-run       no leader, or a conflict: compare the servers' histories
   quorate members resolve --admin zk1:8080 --keep 1        continue with the history of server 1
   quorate members resolve zoo.cfg --keep 1                 the same on server 1 itself, without admin ports or the super user
+  quorate members prepare-rollback zoo.cfg                 keep all sessions through a rollback to ZooKeeper or to 0.4.0
 
 Membership changes need `serve --join` or reconfigEnabled=true, and WRITE permission on /zookeeper/config, which the
 super user has. `lead` needs the four-letter words rqld and srvr in 4lw.commands.whitelist. The admin servers are used
@@ -50,10 +51,11 @@ pub struct Members {
 }
 
 impl Members {
-    /// Returns whether the command works on the files of a stopped server.
+    /// Returns whether the command works on the files of a server.
     #[must_use]
     pub const fn is_offline(&self) -> bool {
-        matches!(self.command, Some(MembersCommand::Force { .. } | MembersCommand::Resolve { file: Some(_), .. }))
+        use MembersCommand::{Force, PrepareRollback, Resolve};
+        matches!(self.command, Some(Force { .. } | PrepareRollback { .. } | Resolve { file: Some(_), .. }))
     }
 
     /// Returns whether any option says how to reach running servers.
@@ -105,6 +107,18 @@ pub(crate) enum MembersCommand {
         /// The id of the new leader (the N in server.N)
         #[arg(value_name = "ID")]
         id: i64,
+    },
+    /// Give every client a session password that ZooKeeper accepts. Run this on one member before a rollback
+    #[command(
+        after_help = "The command uses the server's data directory, so the options under Connection are refused."
+    )]
+    PrepareRollback {
+        /// The configuration file of a member that serves
+        #[arg(value_name = "ZOO.CFG")]
+        file: PathBuf,
+        /// Go back to secret passwords, because there will be no rollback
+        #[arg(long)]
+        cancel: bool,
     },
     /// Unblock a server or an ensemble that cannot recover by itself: accept a loss, or choose between conflicting histories
     Resolve {

@@ -11,9 +11,11 @@ use std::time::{Duration, Instant};
 
 use quorate_client::failure::{Failure, Outcome};
 use quorate_client::terminal::ask_confirmation;
+use quorate_config::{Environment, ServerConfig, load};
 use quorate_core::config::Ensemble;
 use quorate_core::disk::KEPT_DIR;
 use quorate_core::ids::Sid;
+use quorate_core::join::servers;
 use quorate_support::history_report::HistoryReport;
 use quorate_support::logging::escaped;
 use quorate_support::output::print_line;
@@ -22,7 +24,7 @@ use quorate_support::time_text::Utc;
 use serde_json::{Value, json};
 
 use self::admin::{AdminReports, AdminServers};
-use self::plan::{Plan, list, plan};
+use self::plan::{Plan, plan};
 use crate::args::Members;
 use crate::screen::print_json;
 
@@ -30,11 +32,15 @@ use crate::screen::print_json;
 const LEADER_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-fn usage(text: impl Into<String>) -> Failure {
+pub(super) fn load_config(file: &Path) -> Outcome<ServerConfig> {
+    load(file, &Environment::of_process()).map_err(|e| usage(e.to_string()))
+}
+
+pub(super) fn usage(text: impl Into<String>) -> Failure {
     Failure { code: 2, ..Failure::new(text.into()) }
 }
 
-fn confirm(yes: bool) -> Outcome {
+pub(super) fn confirm(yes: bool) -> Outcome {
     if yes || ask_confirmation()? { Ok(()) } else { Err(Failure::new("nothing was changed")) }
 }
 
@@ -135,13 +141,13 @@ fn show(survey: &AdminReports, plan: Option<&Option<Plan>>, as_json: bool) {
                 print_line("That server has no vote, so it first becomes the only voter.");
             }
             if !plan.set_aside.is_empty() {
-                let servers = list(&plan.set_aside);
+                let names = servers(&plan.set_aside);
                 print_line(&format!(
-                    "The logs and snapshots of {servers} move to {KEPT_DIR}, and that history replaces them."
+                    "The logs and snapshots of {names} move to {KEPT_DIR}, and that history replaces them."
                 ));
             }
             if !plan.absent.is_empty() {
-                print_line(&format!("No response from {}.", list(&plan.absent)));
+                print_line(&format!("No response from {}.", servers(&plan.absent)));
             }
             plan.may_be_lost.iter().for_each(|loss| print_line(&format!("May be lost: {loss}.")));
             if plan.may_be_lost.is_empty() {
@@ -190,7 +196,7 @@ pub(super) fn print_causes(options: &Members) {
 /// Returns the report of each member of `ensemble` whose admin server responds. The default admin port may belong to
 /// another ensemble, which is ignored.
 pub(super) fn member_reports(options: &Members, ensemble: &Ensemble) -> Vec<HistoryReport> {
-    let Ok(servers) = AdminServers::new(options) else { return Vec::new() };
+    let Ok(admin) = AdminServers::new(options) else { return Vec::new() };
     let is_ours = |text: &str| Ensemble::read(text).is_some_and(|theirs| theirs.members == ensemble.members);
-    servers.survey().reports.into_values().map(|(_, report)| report).filter(|report| is_ours(&report.members)).collect()
+    admin.survey().reports.into_values().map(|(_, report)| report).filter(|report| is_ours(&report.members)).collect()
 }

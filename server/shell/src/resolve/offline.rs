@@ -1,25 +1,23 @@
 //! `quorate members resolve ZOO.CFG`: writes the operator's decision into the data directory. A running server takes it
 //! from there, and a stopped one at its next start.
 
-use std::io::ErrorKind;
 use std::path::Path;
-use std::time::{Duration, Instant};
-use std::{fs, thread};
+use std::time::Duration;
 
 use quorate_client::failure::{Failure, Outcome};
-use quorate_config::data_dir;
-use quorate_config::{Environment, ServerConfig, load, stored};
+use quorate_config::stored::{self, Request};
+use quorate_config::{ServerConfig, data_dir};
 use quorate_core::config::Ensemble;
 use quorate_core::disk::KEPT_DIR;
 use quorate_core::event::Resolution;
 use quorate_core::ids::{Position, Sid};
 use quorate_core::join::stored_elsewhere;
 use quorate_support::output::print_line;
-use quorate_support::progress::Progress;
 use serde::Serialize;
 
-use super::{POLL_INTERVAL, confirm, usage};
+use super::{confirm, load_config, usage};
 use crate::args::Members;
+use crate::request::ask;
 use crate::screen::print_json;
 
 /// How long a running server has to take the decision.
@@ -60,7 +58,7 @@ fn check_choice(config: &ServerConfig, file: &Path, keep: Sid) -> Outcome {
 }
 
 pub(super) fn run(file: &Path, keep: Option<Sid>, yes: bool, options: &Members) -> Outcome {
-    let config = load(file, &Environment::of_process()).map_err(|e| usage(e.to_string()))?;
+    let config = load_config(file)?;
     let server = config.peer.sid;
     let (last_zxid, damage) = match quorate_inspect::last_recoverable_zxid(&config.data_dir, &config.data_log_dir) {
         Ok((zxid, damage)) => {
@@ -100,10 +98,12 @@ pub(super) fn run(file: &Path, keep: Option<Sid>, yes: bool, options: &Members) 
         return Ok(());
     }
     confirm(yes)?;
-    if is_running {
-        request(&config, resolution)?;
-    } else {
+    if !is_running {
         stored::resolve(&config, resolution).map_err(|e| e.to_string())?;
+    } else if !ask(&config, Request::Resolve(resolution), REQUEST_TIMEOUT, "the server to take the decision")? {
+        return Err(Failure::new("the server has not taken the decision, so nothing was changed").hint(
+            "it serves, or is still loading; `quorate status` shows which. To give up a serving history, stop it first",
+        ));
     }
     if !options.json {
         let next = if is_running { "`quorate status` shows when it serves" } else { "Start the server" };
@@ -116,21 +116,4 @@ pub(super) fn run(file: &Path, keep: Option<Sid>, yes: bool, options: &Members) 
         );
     }
     Ok(())
-}
-
-/// Passes the decision to a running server.
-fn request(config: &ServerConfig, resolution: Resolution) -> Outcome {
-    let (file, began, mut progress) = (stored::resolution_request(config), Instant::now(), Progress::start());
-    let _held = stored::request_resolution(config, resolution).map_err(|e| e.to_string())?;
-    while file.exists() && began.elapsed() < REQUEST_TIMEOUT {
-        progress.report_once("waiting for the server to take the decision".to_owned());
-        thread::sleep(POLL_INTERVAL);
-    }
-    match fs::remove_file(&file) {
-        Err(e) if e.kind() == ErrorKind::NotFound => Ok(()),
-        Err(e) => Err(Failure::new(format!("{}: {e}", file.display()))),
-        Ok(()) => Err(Failure::new("the server has not taken the decision, so nothing was changed").hint(
-            "it serves, or is still loading; `quorate status` shows which. To give up a serving history, stop it first",
-        )),
-    }
 }

@@ -6,6 +6,7 @@ use quorate_client::failure::{Failure, Outcome};
 use quorate_core::config::{Ensemble, MemberKind};
 use quorate_core::event::{Health, Role};
 use quorate_core::ids::{Epoch, Position, Sid, Zxid};
+use quorate_core::join::servers;
 use quorate_core::lineage::Verdict;
 use quorate_core::mutant::Mutants;
 use quorate_core::quorum::{Tally, Verifier};
@@ -27,11 +28,6 @@ pub(super) struct Plan {
     /// The transaction that the next leader of these servers must have.
     #[serde(skip)]
     pub(super) position: Position,
-}
-
-pub(super) fn list(ids: &[Sid]) -> String {
-    let noun = if ids.len() == 1 { "server" } else { "servers" };
-    format!("{noun} {}", ids.iter().map(Sid::to_string).collect::<Vec<_>>().join(", "))
 }
 
 fn vote(report: &HistoryReport) -> (Epoch, Zxid) {
@@ -103,9 +99,8 @@ fn members_of(kept: &HistoryReport) -> Option<Ensemble> {
 }
 
 fn is_quorum(ensemble: &Ensemble, reports: &[&HistoryReport]) -> bool {
-    let (verifier, mut tally) = (Verifier::new(ensemble, Mutants::none()), Tally::new());
-    reports.iter().for_each(|report| _ = tally.add(&verifier, report.server));
-    tally.is_quorum(&verifier)
+    let verifier = Verifier::new(ensemble, Mutants::none());
+    Tally::of(&verifier, |sid| reports.iter().any(|report| report.server == sid)).is_quorum(&verifier)
 }
 
 /// Plans how to unblock the ensemble, keeping the history of `chosen` if given. Returns `None` if the servers can
@@ -158,7 +153,7 @@ pub(super) fn plan(reports: &[&HistoryReport], chosen: Option<Sid>) -> Outcome<O
     let absent: Vec<Sid> = voters.into_iter().filter(|id| reports.iter().all(|r| r.server != *id)).collect();
     if !kept.in_quorum && !is_quorum(&ensemble, reports) {
         let text =
-            format!("the voters whose admin servers respond are not a quorum; no response from {}", list(&absent));
+            format!("the voters whose admin servers respond are not a quorum; no response from {}", servers(&absent));
         return Err(Failure::new(text).hint(
             "start them, with empty disks if need be, and name their admin ports with --admin; if they run but their \
              admin ports cannot be reached, run `quorate members resolve ZOO.CFG --keep ID` on the server to \
@@ -208,11 +203,11 @@ fn losses(kept: &HistoryReport, set_aside: &[&HistoryReport], absent: &[Sid]) ->
     if !unreadable.is_empty() {
         lost.push(format!(
             "writes after {last} that only the unreadable or missing files of {} hold",
-            list(&unreadable)
+            servers(&unreadable)
         ));
     }
     if !absent.is_empty() {
-        lost.push(format!("writes after {last} that only {} received", list(absent)));
+        lost.push(format!("writes after {last} that only {} received", servers(absent)));
     }
     lost
 }

@@ -10,7 +10,6 @@ use quorate_core::event::Role;
 use quorate_core::ids::{SessionId, Zxid};
 use quorate_core::jute::Reader;
 use quorate_core::wire::client::{ConnectRequest, ConnectResponse, ReplyHeader, Request};
-use quorate_core::wire::password::password;
 use quorate_net::Remote;
 use quorate_proxy::{ClientFault, Selection};
 use quorate_sim::report::story::Disruption;
@@ -49,20 +48,23 @@ impl Performer<'_> {
         let usable = [own, Some(leader)].into_iter().flatten().filter_map(|sid| self.cluster.server(sid));
         let mut usable =
             usable.filter(|server| server.role().is_some_and(|role| role != Role::ReadOnly) && !server.paused);
-        let remote = usable.find_map(|server| server.remote).ok_or("the leader is paused")?;
+        let (sid, remote) =
+            usable.find_map(|server| Some((server.sid, server.remote?))).ok_or("the leader is paused")?;
+        let password = self.cluster.inspect(sid, move |peer| peer.session_password(session));
+        let password = password.ok_or("the server does not respond")?;
         // Without this, the client could reconnect and take its session back before it is closed.
         let hold = self.cluster.ledger().new_id();
         clients.begin_fault(hold, Selection::Sessions(vec![session]), ClientFault::BlackHole);
-        let closed = take_over_and_close(&remote, session);
+        let closed = take_over_and_close(&remote, session, password);
         clients.end_fault(hold);
         closed.map_err(|e| e.to_string())
     }
 }
 
-fn take_over_and_close(server: &Remote, session: SessionId) -> io::Result<()> {
+fn take_over_and_close(server: &Remote, session: SessionId, password: [u8; 16]) -> io::Result<()> {
     let mut stream = connect_as_super_user(server)?;
     stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
-    let (password, mut bytes) = (password(session), Vec::new());
+    let mut bytes = Vec::new();
     let (last_zxid_seen, timeout) = (Zxid::ZERO, SESSION_TIMEOUT_MS);
     ConnectRequest { protocol: 0, last_zxid_seen, timeout, session, password: Some(&password), read_only: None }
         .encode(&mut bytes);

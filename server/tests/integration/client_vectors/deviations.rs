@@ -1,4 +1,4 @@
-//! Steps, mostly recorded on a standalone server, whose outcome must differ in a Quorate ensemble. A listed step that
+//! Steps, mostly recorded on a standalone server, whose outcome must differ in Quorate. A listed step that
 //! matches the recording fails the test.
 
 use crate::client_vectors::script::{Script, Step};
@@ -20,6 +20,8 @@ pub(crate) enum DeviationKind {
     RequestZxid(usize, i64),
     /// The response differs from the recording and matches this regular expression over bytes.
     ResponseMatches(&'static str),
+    /// The connection is still open, and its client closes it.
+    StaysOpen,
 }
 
 impl Deviation {
@@ -38,8 +40,17 @@ const EPOCHS: &str =
     "0x7fffffff is ahead of a standalone server; an ensemble's zxids have an epoch in their upper half";
 const MODE: &str = "the server is a follower";
 
+/// The deviation of a standalone server too.
+pub(crate) const WRONG_PASSWORD: Deviation = Deviation {
+    script: "resume",
+    step: "C was closed by the failed attempt",
+    reason: "anyone could disconnect any client",
+    kind: DeviationKind::StaysOpen,
+};
+
 /// All expected deviations.
 pub(crate) const LIST: &[Deviation] = &[
+    WRONG_PASSWORD,
     Deviation {
         script: "handshake",
         step: "lastZxidSeen ahead of the server",

@@ -45,7 +45,7 @@ fn load(file: &str, name: &str) -> (Script, Profile) {
 
 /// Returns the steps that are expected to differ from the recording with this number of servers.
 fn deviations_for(servers: usize) -> &'static [Deviation] {
-    if servers > 1 { deviations::LIST } else { &[] }
+    if servers > 1 { deviations::LIST } else { &[deviations::WRONG_PASSWORD] }
 }
 
 /// Panics with the differences and the server logs if the replay found any difference.

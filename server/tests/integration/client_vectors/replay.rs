@@ -48,6 +48,10 @@ pub(crate) fn replay(
             Some(Deviation { kind: DeviationKind::ResponseMatches(answer), reason: why, .. }) => {
                 replay.run_deviating(step, answer).map_err(|e| format!("{e}\nlisted as an expected deviation: {why}"))
             }
+            Some(Deviation { kind: DeviationKind::StaysOpen, .. }) => {
+                replay.connections.remove(&step.conn);
+                replay.servers.hang_up(&step.conn)
+            }
         };
         let broken = outcome.is_err();
         replay.findings.extend(outcome.err());

@@ -162,6 +162,10 @@ impl Servers for Simulated<'_> {
         self.conversation.pass(STEP_INTERVAL_MS);
         let in_sync =
             |c: &Conversation<'_>| self.named.iter().all(|(_, n)| c.applied(*n) == c.applied(self.named[0].1));
-        if in_sync(&self.conversation) { Ok(()) } else { Err("the servers did not reach the same zxid".to_owned()) }
+        if self.conversation.pass_until(TIMEOUT_MS, in_sync) {
+            Ok(())
+        } else {
+            Err("the servers did not reach the same zxid".to_owned())
+        }
     }
 }

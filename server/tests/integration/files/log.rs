@@ -120,7 +120,7 @@ fn corruption_is_distinguished_from_a_torn_tail() {
     let (code, report) = verdict(scratch.dir());
     assert_eq!((code, &report["verdict"], &report["last_zxid"]), (1, &"damaged".into(), &"0xc".into()), "{report}");
     assert_eq!(report["offset"], flipped);
-    assert!(report["server"].as_str().unwrap().contains("a standalone server would refuse to start"), "{report}");
+    assert!(report["server"].as_str().unwrap().contains("a standalone server would not serve"), "{report}");
     let (code, out, err) = quorate(&["log", scratch.dir()]);
     assert_eq!((code, out.lines().count()), (1, 18));
     assert!(err.contains("the log resumes with 0xe"), "{err}");
@@ -131,7 +131,7 @@ fn corruption_is_distinguished_from_a_torn_tail() {
     let file = scratch.path("log.1");
     let (code, report) = verdict(file.to_str().unwrap());
     assert_eq!((code, &report["verdict"], &report["last_zxid"]), (1, &"damaged".into(), &"0x8".into()), "{report}");
-    assert!(report["server"].as_str().unwrap().contains("a standalone server would refuse to start"), "{report}");
+    assert!(report["server"].as_str().unwrap().contains("a standalone server would not serve"), "{report}");
 
     // A server never reads corruption that precedes its newest snapshot.
     scratch.write("snapshot.9", &snapshot(9, &[("/a", b"v", 9)]));
@@ -168,7 +168,7 @@ fn compressed_or_renamed_log_is_damage() {
         let file = scratch.write(name, bytes);
         let (code, report) = verdict(scratch.dir());
         assert_eq!((code, &report["verdict"], &report["file"]), (1, &"damaged".into(), &file.clone().into()));
-        assert!(report["server"].as_str().unwrap().contains("a standalone server would refuse to start"), "{report}");
+        assert!(report["server"].as_str().unwrap().contains("a standalone server would not serve"), "{report}");
         assert_eq!(quorate(&["snapshot", scratch.dir()]).0, 1, "{name}");
         // A file that is named is judged by its content.
         let expected = i32::from(*bytes == packed);
@@ -211,7 +211,7 @@ fn prediction_starts_from_the_snapshot_that_a_server_loads() {
     let server = || verdict(scratch.dir()).1["server"].as_str().unwrap().to_owned();
     assert!(server().starts_with("would start from snapshot 0x7"), "{}", server());
     scratch.write("snapshot.7", b"ZKSN");
-    assert!(server().contains("a standalone server would refuse to start"), "{}", server());
+    assert!(server().contains("a standalone server would not serve"), "{}", server());
 }
 
 #[test]

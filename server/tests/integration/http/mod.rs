@@ -7,6 +7,7 @@ pub(crate) mod console;
 mod listings;
 pub(crate) mod process;
 pub(crate) mod protocol;
+mod requirements;
 mod snapshot;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -77,6 +77,8 @@ fn the_volumes_of_an_earlier_installation_change_nothing_until_an_operator_choos
         cluster.restart(1, 3);
         cluster.await_advice(1, "the data of servers 2, 3 belongs to another ensemble");
         assert_eq!(cluster.running[&1].command("history").1["members"], members);
+        cluster.running[&1].await_ready(200);
+        (2..=3).for_each(|id| cluster.await_advice(id, "belongs to another ensemble than that of server 1"));
 
         assert_eq!(cluster.members(&["resolve", "--yes"]).0, Some(2), "it must not choose by itself");
         let (code, output) = cluster.members(&["resolve", "--yes", "--keep", keep]);

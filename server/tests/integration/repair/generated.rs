@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use quorate_core::config::TtlForms;
-use quorate_core::disk::{StoredMark, StoredState};
+use quorate_core::disk::{Mark, StoredState};
 use quorate_core::ids::{SessionId, Zxid};
 use quorate_core::tree::{Applied, DataTree};
 use quorate_core::wire::records::op;
@@ -163,12 +163,12 @@ impl Case {
         }
         let rolls: Vec<bool> =
             own.iter().map(|next| self.random.one_in(if next.zxid.counter() == 1 { 2 } else { 8 })).collect();
-        let (mut rolls, mut mark) = (rolls.into_iter().skip(1), StoredMark::default());
+        let (mut rolls, mut mark) = (rolls.into_iter().skip(1), Mark::default());
         for records in own.chunk_by(|_, _| !rolls.next().unwrap()) {
             let (file, whole) = (records[0].zxid, log_of(records));
             let sum = txnlog::checksum(&records[records.len() - 1].payload);
             let committed = last(&own[..self.random.below(shared + 1)]);
-            mark = StoredMark { file, zxid: last(records), offset: whole.len() as u64, sum, committed };
+            mark = Mark { file, zxid: last(records), offset: whole.len() as u64, sum, committed };
             let Some(mut bytes) = self.damage(whole.clone()) else { continue };
             for (at, record) in records.iter().enumerate().filter(|_| is_whole) {
                 let range = log_of(&records[..at]).len()..log_of(&records[..=at]).len();
@@ -351,7 +351,7 @@ fn standalone(root: &TempDir, name: &str, history: &[Record], base: usize, purge
     let (log, file, zxid) = (log_of(&history[purged..]), Zxid(purged as i64 + 1), last(history));
     write(data.join(format!("log.{:x}", file.0)), &log);
     let sum = txnlog::checksum(&history[history.len() - 1].payload);
-    write(side.join("watermark"), &StoredMark { file, zxid, offset: log.len() as u64, sum, committed: zxid }.encode());
+    write(side.join("watermark"), &Mark { file, zxid, offset: log.len() as u64, sum, committed: zxid }.encode());
     write(side.join("state"), &StoredState::default().trusted().encode());
     let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("../core/tests/vectors/side-files/lineage-provenance-1");
     fs::copy(sample, side.join("lineage-provenance")).unwrap();

@@ -317,6 +317,7 @@ impl Server {
 
     /// Checks what the server must have done by the end of its last input.
     fn end_input(&mut self, ctx: &mut Ctx<'_>) {
+        self.note_password_change(ctx);
         if !std::mem::take(&mut self.has_input) {
             return;
         }

@@ -80,7 +80,7 @@ impl Service {
         let only_leads = peer.role() == Role::Leading && !peer.config().features.leader_serves;
         client.has_provoked_close()
             || (world.spec.topology.local_sessions && may_be_idle)
-            || (*why == CloseReason::Done && self.shedding.contains(&n))
+            || (*why == CloseReason::Done && (self.shedding.contains(&n) || peer.password_stage().is_changing()))
             || world.expired.contains_key(&client.session())
             || (!client.is_attached() && (only_leads || peer.applied_zxid() < client.last_seen()))
             || match why {

@@ -22,11 +22,15 @@ pub(super) fn generate(seed: u64) -> RunSpec {
     spec.checks.core = HealedQuorum::All;
     (spec.faults.swarm, spec.faults.hostile, spec.faults.restart_after_healing) = (false, false, false);
     spec.settings.operator_mishaps = Some(s.between(1, 3) as i64);
-    if s.permille(600) {
-        // An old log matters only while no snapshot covers it.
-        (spec.settings.volume_accidents, spec.timing.snap_count) = (Some(true), s.log_between(50, 5000));
-    } else {
-        spec.settings.resumes_checks = Some(true);
-    }
+    spec.settings.resumes_checks = Some(true);
+    spec
+}
+
+pub(super) fn generate_accidents(seed: u64) -> RunSpec {
+    let (mut spec, s) = (generate(seed), &mut stream(seed, "accidents"));
+    (spec.settings.volume_accidents, spec.settings.resumes_checks) = (Some(true), None);
+    spec.settings.operator_mishaps = Some(s.between(2, 3) as i64);
+    // An old log matters only while no snapshot covers it.
+    spec.timing.snap_count = s.log_between(50, 5000);
     spec
 }

@@ -3,13 +3,12 @@
 //! The checks assume a client that keeps to the protocol. An application may not, and its mistakes must never count
 //! against a server. So requests wait for the handshake, and one whose xid does not increase gets another on the wire.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use quorate_core::error::ErrorCode;
 use quorate_core::ids::{SessionId, Zxid};
 use quorate_core::jute::Reader;
 use quorate_core::wire::client::{ConnectRequest, ConnectResponse, ReplyHeader, RequestHeader, next_frame, xid};
-use quorate_core::wire::password::password;
 use quorate_core::wire::records::op;
 
 use super::keeper::Dialect;
@@ -80,6 +79,8 @@ pub(crate) struct ObserverCtx<'a, 'w> {
     pub(crate) journal: &'a mut Journal<'w>,
     pub(crate) dropped: &'a mut [DroppedReplies],
     pub(crate) servers: &'a Settings,
+    /// The passwords that applications have been given.
+    pub(crate) passwords: &'a mut BTreeSet<(SessionId, Vec<u8>)>,
     pub(crate) out: Relayed,
 }
 
@@ -196,7 +197,7 @@ impl Observer {
             return;
         };
         let (session, seen) = (request.session, request.last_zxid_seen);
-        let has_password = request.password == Some(&password(session)[..]);
+        let has_password = request.password.is_some_and(|given| ctx.passwords.contains(&(session, given.to_vec())));
         (self.phase, self.asked_ms) = (Phase::Handshake { session, has_password, seen }, request.timeout);
         ctx.out.claims = Some(session).filter(|session| has_password && *session != SessionId::NONE);
         put_frame(frame, &mut ctx.out.to_server);
@@ -270,6 +271,7 @@ impl Observer {
             ctx.journal.observe(Obs::Intruded { client, node, session });
         }
         self.phase = Phase::Attached(session);
+        ctx.passwords.insert((session, response.password.to_vec()));
         (ctx.out.claims, ctx.out.timeouts) = (Some(session), Some([self.asked_ms, response.timeout]));
         ctx.journal.observe(Obs::Attached {
             conn: self.name,

@@ -53,6 +53,9 @@ impl World<'_> {
             }
             4 => return self.show(&Moment::Inspected(n)),
             5 | 6 if !self.mixed.zookeepers.contains(&n) => AdminCommand::Sync,
+            7 if self.hold_ms(n).is_some() && self.spec.seed.is_multiple_of(3) => {
+                AdminCommand::PrepareRollback(self.operators.poller.stream.permille(600))
+            }
             _ => return,
         };
         self.step(n, Input::Admin(command.clone()));

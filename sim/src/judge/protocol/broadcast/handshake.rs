@@ -22,6 +22,7 @@ pub(super) mod learner_flag {
     pub(in super::super) const PRE_VOTE: i32 = 1024;
     pub(in super::super) const HOLDS: i32 = 2048;
     pub(in super::super) const ADDRESS: i32 = 4096;
+    pub(in super::super) const PASSWORDS: i32 = 8192;
 }
 
 /// The flags of LEADERINFO.
@@ -36,6 +37,7 @@ pub(super) mod leader_flag {
     pub(in super::super) const CONTACT: i32 = 256;
     pub(in super::super) const TIMEOUT: i32 = 512;
     pub(in super::super) const LOGS_REFUSALS: i32 = 1024;
+    pub(in super::super) const PASSWORDS: i32 = 2048;
 }
 
 /// Returns `flag` if it applies, and otherwise no flag.
@@ -84,6 +86,8 @@ impl LearnerInfo {
         let claim = claim.map(|(committed, logged)| Claim { committed, logged });
         let has_end = flags.is_some_and(|flags| flags & learner_flag::LOG_END != 0);
         let has_address = flags.is_some_and(|flags| flags & learner_flag::ADDRESS != 0);
+        let has_passwords = flags.is_some_and(|flags| flags & learner_flag::PASSWORDS != 0);
+        let data = if has_passwords { data.split_last_chunk::<20>()?.0 } else { data };
         let data = if has_address { data.split_last_chunk::<4>()?.0 } else { data };
         let mut end = Reader::new(data.last_chunk::<16>()?);
         let log_end = end.i64().ok().zip(end.i64().ok().map(Zxid)).filter(|_| has_end);

@@ -143,6 +143,9 @@ impl Server {
         if is_closing || service.is_draining || (!ctx.peer.serving() && (!may_hold || service.stops_at.is_some())) {
             return true;
         }
+        if conn.may_need_password || ctx.peer.password_stage().is_changing() {
+            return true;
+        }
         let is_shed = service.may_shed > 0;
         service.may_shed -= usize::from(is_shed);
         is_shed

@@ -127,6 +127,8 @@ pub(super) struct Conn {
     pub(super) is_report_due: bool,
     /// The end of the input that was parsed before a drain, if the server may be draining this connection.
     pub(super) drained_from: Option<Bounds<u64>>,
+    /// Whether the server has changed its session passwords while this connection was open.
+    pub(super) may_need_password: bool,
     /// The epoch in which it was last served, if that leader logs moves.
     pub(super) served_epoch: Option<Epoch>,
     pub(super) is_held: bool,
@@ -172,6 +174,7 @@ impl Conn {
             reported_at: ctx.now,
             is_report_due: false,
             drained_from: None,
+            may_need_password: false,
             served_epoch: None,
             is_held: false,
             received_before_hold: 0,

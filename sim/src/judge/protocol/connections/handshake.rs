@@ -4,7 +4,6 @@ use quorate_core::event::Role;
 use quorate_core::ids::{Millis, SessionId, Zxid};
 use quorate_core::jute::Reader;
 use quorate_core::wire::client::{ConnectRequest, ConnectResponse};
-use quorate_core::wire::password::password;
 
 use super::conn::{Conn, Stage};
 use super::{Ctx, Packet, Rule, Server};
@@ -162,14 +161,15 @@ impl Server {
             return hello(Verdict::Refuse, false);
         }
         let is_local = || peer.front().local_sessions().iter().any(|(_, sessions)| sessions.contains(&session));
+        let has_password = request.password.is_some_and(|password| peer.accepts_password(session, password));
         let verdict = match session {
             SessionId::NONE => return hello(Verdict::Proceed, false),
             _ if is_read_only && peer.tree().sessions().contains_key(&session) => Verdict::Refuse,
-            _ if request.password != Some(&password(session)) => Verdict::WrongPassword,
+            _ if !has_password => Verdict::WrongPassword,
             _ if is_read_only && !is_local() => Verdict::Refuse,
             _ => Verdict::Proceed,
         };
-        hello(verdict, true)
+        hello(verdict, has_password)
     }
 
     /// Records the leader's answer to a resumed session. An observer master also gets those for its observers.
@@ -200,8 +200,9 @@ impl Server {
         ctx.require(Rule::HandshakeVerdict, conn, is_expected, || format!("gets {response:?} for {hello:?}"));
         let read_only = hello.takes_read_only.map(|_| role == Some(Role::ReadOnly));
         let asked = if conn.is_resumed { conn.session } else { session };
-        let accepted =
-            ConnectResponse { timeout: conn.timeout as i32, session: asked, password: password(asked), read_only };
+        // The check of sessions notices a password with which the client cannot come back.
+        let password = response.map(|response| response.password).unwrap_or_default();
+        let accepted = ConnectResponse { timeout: conn.timeout as i32, session: asked, password, read_only };
         let expected = if is_valid { accepted } else { ConnectResponse::expired(read_only) };
         let is_right = response == Some(expected);
         ctx.require(Rule::HandshakeResponse, conn, is_right, || format!("gets {response:?} and not {expected:?}"));

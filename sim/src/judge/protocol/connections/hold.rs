@@ -278,6 +278,14 @@ impl Server {
         self.begin_drain(ctx);
     }
 
+    /// A server that changes its session passwords drains the connections of the clients that have the old one.
+    pub(super) fn note_password_change(&mut self, ctx: &Ctx<'_>) {
+        if ctx.peer.password_stage().is_changing() {
+            self.conns.iter_mut().for_each(|conn| conn.may_need_password = true);
+            self.begin_drain(ctx);
+        }
+    }
+
     /// Records how much input the server has parsed when it begins to drain some or all of its connections.
     fn begin_drain(&mut self, ctx: &Ctx<'_>) {
         for (link, unparsed) in ctx.peer.front().open() {

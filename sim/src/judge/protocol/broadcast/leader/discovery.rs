@@ -119,6 +119,7 @@ impl Leader {
         let (sent, discovery) = (LeaderInfo::read(packet.data), &self.discovery);
         let has_failover = cx.cfg.timing.failover_hold_ms > 0;
         let flags = leader_flag::PINGS
+            | leader_flag::PASSWORDS
             | flag_if(link.is_voter && !link.is_observer && cx.cfg.features.reconfig, leader_flag::VOTES)
             | flag_if(discovery.keeper_writes, leader_flag::KEEPER_WRITES)
             | flag_if(discovery.previous_epoch.is_some(), leader_flag::LOGS_MOVES)

@@ -15,6 +15,7 @@ impl Learner {
         let has_failover = cx.cfg.timing.failover_hold_ms > 0;
         let flags = learner_flag::HEARTBEATS
             | learner_flag::CLAIM
+            | learner_flag::PASSWORDS
             | learner_flag::SAMPLES
             | flag_if(status.health == Health::Doubtful, learner_flag::DOUBTFUL)
             | flag_if(status.health == Health::Empty, learner_flag::EMPTY)
