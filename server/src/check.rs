@@ -3,6 +3,7 @@
 mod peers;
 mod stored;
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::net::IpAddr;
 
@@ -15,7 +16,7 @@ use quorate_core::join::stored_elsewhere;
 use quorate_support::exit::Exit;
 use quorate_support::output::print;
 use quorate_support::text::name;
-use quorate_tls::{Certificate, Keys, PortGroup, now_ms};
+use quorate_tls::{Certificate, ClientAuth, HostRules, Keys, PortGroup, is_known_only_by_own_line, now_ms};
 
 use crate::args::Check;
 
@@ -39,7 +40,8 @@ pub fn check(options: &Check) -> Exit {
 /// Returns the report and the exit code for a configuration that has loaded successfully.
 fn report(config: &ServerConfig, now: Millis) -> (String, Exit) {
     let mut out = String::new();
-    for warning in config.warnings.iter().chain(&open_admin_port(config)) {
+    let (open_port, newcomer) = (open_admin_port(config), unknown_newcomer(config));
+    for warning in config.warnings.iter().chain(&open_port).chain(&newcomer).chain(&exposed_keys(config)) {
         let _ = writeln!(out, "warning: {warning}");
     }
     let tls = &config.tls;
@@ -136,6 +138,32 @@ fn open_admin_port(config: &ServerConfig) -> Option<String> {
         "the admin server at {bind} is open without authentication: anyone who reaches it can read {exposed}. To close it, set \
          {bind_locally}admin.needClientAuth=true with admin.forceHttps=true, or admin.enableServer=false"
     ))
+}
+
+/// Warns if this server may be new, and has a certificate that a running ensemble would reject for that reason. The
+/// others close such a connection after the handshake, so the server cannot learn the reason from them.
+pub(crate) fn unknown_newcomer(config: &ServerConfig) -> Option<String> {
+    let keys = config.tls.servers.as_ref().filter(|_| config.tls.dials && config.peer.features.reconfig)?;
+    let (HostRules { accepted, mut members, own, .. }, loaded) = (keys.host_rules(), keys.loaded());
+    if members != own {
+        members.retain(|host| !own.contains(host));
+    }
+    let is_checked = accepted && keys.client_auth() != ClientAuth::None;
+    (is_checked && is_known_only_by_own_line(&loaded.dialling, &members) && !peers::has_history(config)).then(|| {
+        format!(
+            "this server has no data yet, and its certificate is only for [{}]. Servers that do not list it yet close \
+             its connections. To join a running ensemble, it needs its IP address in its certificate, or the others \
+             must list it first (docs/security.md, \"Host names of servers\")",
+            loaded.dialling[0].hosts_text()
+        )
+    })
+}
+
+/// Warns of each file with a private key that other users can read.
+fn exposed_keys(config: &ServerConfig) -> Vec<String> {
+    let files: BTreeSet<_> = config.tls.keys().flat_map(|(_, keys)| keys.exposed_keys()).collect();
+    let advice = "holds a private key, and every user of this machine can read it; close it with chmod o-rwx";
+    files.iter().map(|file| format!("{} {advice}", name(&file.to_string_lossy()))).collect()
 }
 
 /// Reports how clients and servers authenticate with SASL. Fails if a Kerberos key cannot be loaded.

@@ -26,6 +26,7 @@ use quorate_support::version;
 use tracing::{Level, error, info, warn};
 
 use crate::args::Serve;
+use crate::check;
 use crate::member;
 
 /// Refuses to run a server in a build with planted bugs, which is meant only for the simulator.
@@ -55,7 +56,7 @@ pub(crate) fn report(e: &ConfigError) -> Exit {
 
 /// Logs the configuration's warnings, then creates and locks the data directories.
 pub(crate) fn prepare(config: &ServerConfig) -> Result<DirLock, Exit> {
-    for warning in &config.warnings {
+    for warning in config.warnings.iter().chain(&check::unknown_newcomer(config)) {
         warn!("{warning}");
     }
     data_dir::prepare(config).map_err(|e| report(&e))

@@ -117,7 +117,7 @@ impl ConfigBuilder<'_> {
         if ensemble.is_some() {
             self.check_ensemble_member(my_id, me.as_ref());
         }
-        let tls = self.tls(ensemble.as_ref());
+        let tls = self.tls(ensemble.as_ref(), me.as_ref());
         if let (Some(keys), Some(me), true) = (&tls.servers, &me, self.starts_server)
             && self.settings.quorum_tls.host_names != Some(false)
         {

@@ -1,7 +1,5 @@
 //! Reports a certificate of this server that the others would reject for its hosts (docs/security.md).
 
-use std::net::ToSocketAddrs as _;
-
 use quorate_core::config::Member;
 use quorate_tls::{Certificate, Match, predict};
 
@@ -15,9 +13,8 @@ impl ConfigBuilder<'_> {
     /// `fips-mode=false`, so other ensembles may rely on such certificates. Their servers do not start, which stops a
     /// rolling upgrade at its first server.
     pub(super) fn check_own_certificate(&mut self, certificates: &[Certificate], own: &Member) {
-        let look_up = |host: &str| (host, 0).to_socket_addrs().into_iter().flatten().map(|at| at.ip()).collect();
         let hosts = own.hosts().map(|host| host.trim_matches(['[', ']']));
-        let matches: Vec<_> = hosts.map(|host| (predict(certificates, host, look_up), host)).collect();
+        let matches: Vec<_> = hosts.map(|host| (predict(certificates, host), host)).collect();
         let Some((worst, host)) = matches.iter().max().filter(|(worst, _)| *worst != Match::Yes) else { return };
         let names = certificates.first().map(Certificate::hosts_text).unwrap_or_default();
         let what = format!(

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use quorate_core::config::Ensemble;
-use quorate_core::ids::Millis;
+use quorate_core::config::{Ensemble, Member};
+use quorate_core::ids::{Millis, Sid};
 use quorate_net::is_any;
 use quorate_tls::{ClientAuth, HostRules, Keys, PortGroup, TlsSettings};
 
@@ -44,13 +44,16 @@ pub struct Tls {
     pub admin: Option<HttpTls>,
     /// The TLS configuration of `metricsProvider.httpsPort`, if it is set.
     pub metrics: Option<HttpTls>,
+    /// This server's id, if it is a member of an ensemble.
+    sid: Option<Sid>,
 }
 
 impl Tls {
     /// Updates the hosts that may connect as servers from the text of a newly active configuration.
     pub fn members(&self, text: &[u8]) {
         if let (Some(keys), Some(ensemble)) = (&self.servers, Ensemble::read(&String::from_utf8_lossy(text))) {
-            keys.set_members(hosts(&ensemble));
+            let own = self.sid.and_then(|sid| ensemble.member(sid));
+            keys.set_members(hosts(&ensemble.members), own.map(|own| hosts([own])));
         }
     }
 
@@ -90,7 +93,7 @@ pub(super) fn store_type(_: &mut Settings, text: &str) -> Result<Option<String>,
 
 impl ConfigBuilder<'_> {
     /// Loads the stores of all ports that use TLS.
-    pub(super) fn tls(&mut self, ensemble: Option<&Ensemble>) -> Tls {
+    pub(super) fn tls(&mut self, ensemble: Option<&Ensemble>, me: Option<&Member>) -> Tls {
         let s = &self.settings;
         let (secure_port, both) = (s.secure_client_port, s.client_port_unification);
         let host = self.settings.secure_client_address.take();
@@ -122,13 +125,14 @@ impl ConfigBuilder<'_> {
             HostRules {
                 dialled: checked,
                 accepted: checked && s.quorum_tls.client_host_names != Some(false),
-                members: ensemble.map(hosts).unwrap_or_default(),
+                members: hosts(ensemble.iter().flat_map(|ensemble| &ensemble.members)),
+                own: hosts(me),
             }
         });
         // The admin server shares the quorum's key store.
         let servers =
             if self.settings.http.is_secure() { self.take(servers) } else { self.for_ensemble(|it| it.take(servers)) };
-        let (admin, metrics) = (self.admin_keys(), self.metrics_keys());
+        let (admin, metrics) = (self.admin_keys(clients.as_ref()), self.metrics_keys());
         self.warn_about_unchecked_revocation(clients.is_some(), metrics.as_ref());
         Tls {
             secure_client: secure_client.filter(|_| clients.is_some()),
@@ -141,6 +145,7 @@ impl ConfigBuilder<'_> {
             handshake_ms: self.settings.quorum_handshake_ms,
             admin,
             metrics,
+            sid: me.map(|me| me.sid),
         }
     }
 
@@ -171,7 +176,7 @@ impl ConfigBuilder<'_> {
     }
 
     /// Loads the admin server's stores. As in ZooKeeper, it uses the `ssl.quorum.*` settings.
-    fn admin_keys(&mut self) -> Option<HttpTls> {
+    fn admin_keys(&mut self, clients: Option<&Arc<Keys>>) -> Option<HttpTls> {
         let (http, only) = (&self.settings.http, self.settings.http.only_tls);
         if !http.is_secure() {
             if http.enabled && http.need_certificate {
@@ -183,7 +188,11 @@ impl ConfigBuilder<'_> {
         }
         let client_auth = if http.need_certificate { ClientAuth::Need } else { ClientAuth::None };
         let settings = TlsSettings { client_auth, ..self.settings.quorum_tls.clone() };
-        self.http_keys(PortGroup::Admin, settings, only)
+        // The console and a restore need one certificate that both this port and the client ports accept, also if the
+        // servers have a CA of their own. A trust store that is named for callers is the only one for them.
+        let has_own_callers = settings.server_trust.location.is_some();
+        let guests = clients.filter(|keys| keys.client_auth() != ClientAuth::None && !has_own_callers);
+        self.http_keys(PortGroup::Admin, settings, only, guests.cloned())
     }
 
     fn metrics_keys(&mut self) -> Option<HttpTls> {
@@ -195,11 +204,17 @@ impl ConfigBuilder<'_> {
             [false, false] => ClientAuth::None,
         };
         let settings = TlsSettings { client_auth, ..http.metrics_tls.clone() };
-        self.http_keys(PortGroup::Metrics, settings, true)
+        self.http_keys(PortGroup::Metrics, settings, true, None)
     }
 
-    fn http_keys(&mut self, family: PortGroup, settings: TlsSettings, only: bool) -> Option<HttpTls> {
-        let loading = match Keys::load(family, settings, HostRules::default()) {
+    fn http_keys(
+        &mut self,
+        family: PortGroup,
+        settings: TlsSettings,
+        only: bool,
+        guests: Option<Arc<Keys>>,
+    ) -> Option<HttpTls> {
+        let loading = match Keys::load_with_guests(family, settings, HostRules::default(), guests) {
             Ok(keys) => LoadResult::Loaded(Arc::new(keys)),
             Err(error) => LoadResult::Failed(format!("{}{}", family.prefix(), error.key), error.what),
         };
@@ -266,8 +281,8 @@ enum LoadResult {
 }
 
 /// Returns the distinct hosts in the server lines.
-fn hosts(ensemble: &Ensemble) -> Vec<String> {
-    let addresses = ensemble.members.iter().flat_map(|m| m.quorum_addresses());
+fn hosts<'a>(members: impl IntoIterator<Item = &'a Member>) -> Vec<String> {
+    let addresses = members.into_iter().flat_map(|m| m.quorum_addresses());
     let mut hosts: Vec<String> = addresses
         .filter_map(|address| address.rsplit_once(':'))
         .map(|(host, _)| host.trim_matches(['[', ']']).to_owned())

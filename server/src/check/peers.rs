@@ -104,7 +104,7 @@ fn has_groups(ensemble: &Ensemble) -> bool {
 }
 
 /// Returns whether the server has stored more than the empty snapshot of its first start.
-fn has_history(config: &ServerConfig) -> bool {
+pub(super) fn has_history(config: &ServerConfig) -> bool {
     let is_history = |name: &str| log_zxid(name).is_some() || snapshot_zxid(name).is_some_and(|at| at != Zxid::ZERO);
     let dirs = [&config.data_dir, &config.data_log_dir].map(|dir| fs::read_dir(dir.join(VERSION_DIR)));
     dirs.into_iter().flatten().flatten().flatten().any(|entry| is_history(&entry.file_name().to_string_lossy()))

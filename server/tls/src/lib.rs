@@ -27,6 +27,7 @@ mod trust;
 mod watch;
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use quorate_core::ids::Millis;
@@ -42,13 +43,13 @@ pub use client::ClientTls;
 pub use content::StoreProblem;
 use identity::Identities;
 use path::Role;
-pub use prediction::{Match, predict};
+pub use prediction::{Match, is_known_only_by_own_line, predict};
 pub use quorate_support::time_text::now_ms;
 use revocation::Revocation;
 pub use revocation::RevocationReport;
 pub use settings::{ClientAuth, CrlSettings, PortGroup, TlsSettings, Version, provider};
 pub use store::{Secret, StoreSettings};
-use trust::Trust;
+use trust::{Guests, Trust};
 pub use watch::watch;
 
 /// An error in a TLS setting or in the file that it names.
@@ -69,6 +70,8 @@ pub struct HostRules {
     pub dialled: bool,
     /// The hosts of the ensemble. The certificate of a connecting server may match any of them.
     pub members: Vec<String>,
+    /// The hosts in this server's own line, which a reloaded certificate must still match.
+    pub own: Vec<String>,
 }
 
 /// The reloadable key store and trust store of one group of ports.
@@ -80,6 +83,8 @@ pub struct Keys {
     loaded: RwLock<Arc<LoadedStores>>,
     /// The revocation lists, which are reloaded independently of the stores.
     revocation: Option<Arc<Revocation>>,
+    /// The stores of other ports, whose clients may connect here too.
+    guests: Option<Arc<Self>>,
 }
 
 /// The content of the key store and trust store when they were last read.
@@ -91,6 +96,8 @@ pub struct LoadedStores {
     outgoing: RoleStores,
     /// The certificates that this server presents to those who connect to it, and their chains.
     pub accepting: Vec<Certificate>,
+    /// The certificates that this server presents when it connects, and their chains.
+    pub dialling: Vec<Certificate>,
     /// All of this server's certificates and their chains.
     pub own: Vec<Certificate>,
     /// The certificates in the trust stores.
@@ -107,6 +114,16 @@ struct RoleStores {
 impl Keys {
     /// Loads the key store and trust store of a group of ports.
     pub fn load(family: PortGroup, settings: TlsSettings, hosts: HostRules) -> Result<Self, TlsConfigError> {
+        Self::load_with_guests(family, settings, hosts, None)
+    }
+
+    /// Like [`Self::load`]. The ports also accept a client of another CA if the ports of `guests` do.
+    pub fn load_with_guests(
+        family: PortGroup,
+        settings: TlsSettings,
+        hosts: HostRules,
+        guests: Option<Arc<Self>>,
+    ) -> Result<Self, TlsConfigError> {
         let incoming = settings.incoming_trust().0.location.as_deref();
         let outgoing = settings.trust.location.as_deref().filter(|_| family.dials());
         let crl = &settings.crl;
@@ -117,8 +134,8 @@ impl Keys {
         // Ports that only accept connections validate nothing without client certificates.
         let validates = incoming.is_some() && (family.dials() || settings.client_auth != ClientAuth::None);
         let revocation = if validates { Revocation::load(crl, incoming)? } else { None };
-        let loaded = RwLock::new(Arc::new(load(family, &settings, revocation.clone())?));
-        Ok(Self { family, settings, hosts: RwLock::new(hosts), loaded, revocation })
+        let loaded = RwLock::new(Arc::new(load(family, &settings, revocation.clone(), guests.as_ref())?));
+        Ok(Self { family, settings, hosts: RwLock::new(hosts), loaded, revocation, guests })
     }
 
     /// Returns the stores that are currently active.
@@ -127,9 +144,25 @@ impl Keys {
         self.loaded.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Replaces the list of ensemble hosts after a reconfiguration.
-    pub fn set_members(&self, hosts: Vec<String>) {
-        self.hosts.write().unwrap_or_else(PoisonError::into_inner).members = hosts;
+    /// Replaces the hosts of the ensemble after a reconfiguration, and those of this server if it is a member.
+    pub fn set_members(&self, members: Vec<String>, own: Option<Vec<String>>) {
+        let hosts = &mut *self.hosts.write().unwrap_or_else(PoisonError::into_inner);
+        hosts.members = members;
+        if let Some(own) = own {
+            hosts.own = own;
+        }
+    }
+
+    /// Returns the present rules for host names.
+    #[must_use]
+    pub fn host_rules(&self) -> HostRules {
+        self.hosts.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Returns the files with private keys that every user of this machine can read.
+    #[must_use]
+    pub fn exposed_keys(&self) -> Vec<PathBuf> {
+        [&self.settings.key, &self.settings.client_key].into_iter().filter_map(StoreSettings::exposed_key).collect()
     }
 
     /// Returns the group of ports that these stores are for.
@@ -191,7 +224,18 @@ impl Keys {
 
     /// Reloads the stores. On error, the previous stores stay active.
     fn reload(&self) -> Result<(), TlsConfigError> {
-        let loaded = Arc::new(load(self.family, &self.settings, self.revocation.clone())?);
+        let loaded = Arc::new(load(self.family, &self.settings, self.revocation.clone(), self.guests.as_ref())?);
+        let HostRules { dialled, own, .. } = self.host_rules();
+        let fits = |stores: &LoadedStores| own.iter().any(|host| predict(&stores.accepting, host) != Match::No);
+        // If the certificate in use does not fit either, keeping it gains nothing, and it would expire.
+        if dialled && !fits(&loaded) && fits(&self.loaded()) {
+            let (names, own) = (loaded.accepting[0].hosts_text(), own.join(", "));
+            let what = format!(
+                "the new certificate is for [{names}], but this server's line has the host {own}, so other servers \
+                 would reject it and this server would not start with it"
+            );
+            return Err(TlsConfigError { key: "keyStore.location", what });
+        }
         *self.loaded.write().unwrap_or_else(PoisonError::into_inner) = loaded;
         Ok(())
     }
@@ -222,7 +266,7 @@ impl Credentials for Keys {
         let Some(certificate) = other.certificates.first() else { return Ok(Vec::new()) };
         let certificate = Certificate::read(certificate)?;
         let ip = other.remote.ip();
-        let HostRules { accepted, dialled, members } = &*self.hosts.read().unwrap_or_else(PoisonError::into_inner);
+        let HostRules { accepted, dialled, members, .. } = &*self.hosts.read().unwrap_or_else(PoisonError::into_inner);
         let matches_host = match other.host {
             Some(host) => !dialled || certificate.is_for(ip, Some(host)),
             None => {
@@ -274,6 +318,7 @@ fn load(
     family: PortGroup,
     settings: &TlsSettings,
     revocation: Option<Arc<Revocation>>,
+    guests: Option<&Arc<Keys>>,
 ) -> Result<LoadedStores, TlsConfigError> {
     let mut cipher_suites = settings.cipher_suites();
     // These suites limit how much data one key may encrypt. Only the network driver enforces that limit, and it does
@@ -283,7 +328,7 @@ fn load(
     }
     let provider = CryptoProvider { cipher_suites, ..provider() };
     let provider = Arc::new(provider);
-    let load_trust = |(store, key): (&StoreSettings, &'static str), is_required: bool| {
+    let load_trust = |(store, key): (&StoreSettings, &'static str), is_required: bool, guests: Option<&Arc<Keys>>| {
         let error = |what| TlsConfigError { key, what };
         let is_http = matches!(family, PortGroup::Admin | PortGroup::Metrics);
         let trusted = match &store.location {
@@ -297,18 +342,18 @@ fn load(
         };
         let certificates = read_all(&trusted).map_err(error)?;
         let trust = Trust::new(trusted, settings.client_auth, revocation.clone()).map_err(error)?;
-        Ok((Arc::new(trust), certificates))
+        let guests = guests.cloned().map(|keys| -> Guests { Box::new(move || keys.loaded().incoming.trust.clone()) });
+        Ok((Arc::new(trust.with_guests(guests)), certificates))
     };
     let (identities, accepting) = load_keys(&settings.key, "keyStore.location")?;
-    let (trust, mut trusted) = load_trust(settings.incoming_trust(), settings.client_auth == ClientAuth::Need)?;
+    let (trust, mut trusted) = load_trust(settings.incoming_trust(), settings.client_auth == ClientAuth::Need, guests)?;
     let incoming = RoleStores { identities, trust };
-    let (mut outgoing, mut own) = (incoming.clone(), accepting.clone());
+    let (mut outgoing, mut dialling) = (incoming.clone(), accepting.clone());
     if family.dials() && settings.client_key.location.is_some() {
-        let (identities, certificates) = load_keys(&settings.client_key, "client.keyStore.location")?;
-        (outgoing.identities, own) = (identities, union(own, certificates));
+        (outgoing.identities, dialling) = load_keys(&settings.client_key, "client.keyStore.location")?;
     }
     if family.dials() && settings.server_trust.location.is_some() {
-        let (trust, certificates) = load_trust((&settings.trust, "trustStore.location"), false)?;
+        let (trust, certificates) = load_trust((&settings.trust, "trustStore.location"), false, None)?;
         (outgoing.trust, trusted) = (trust, union(trusted, certificates));
     }
     let versions = settings.protocol_versions();
@@ -330,5 +375,6 @@ fn load(
         .with_custom_certificate_verifier(outgoing.trust.clone())
         .with_client_cert_resolver(outgoing.identities.clone());
     client.resumption = Resumption::disabled();
-    Ok(LoadedStores { server: Arc::new(server), client: Arc::new(client), incoming, outgoing, accepting, own, trusted })
+    let (server, client, own) = (Arc::new(server), Arc::new(client), union(accepting.clone(), dialling.clone()));
+    Ok(LoadedStores { server, client, incoming, outgoing, accepting, dialling, own, trusted })
 }

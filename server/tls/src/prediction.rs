@@ -1,6 +1,6 @@
 //! Predicts whether other servers accept the hosts in a certificate (docs/security.md).
 
-use std::net::IpAddr;
+use std::net::{IpAddr, ToSocketAddrs as _};
 
 use quorate_net::{is_any, without_zone};
 
@@ -21,8 +21,25 @@ const fn address_of(host: &Host) -> Option<IpAddr> {
     if let Host::Address(ip) = host { Some(*ip) } else { None }
 }
 
-/// Predicts whether a server that connects to `host` accepts one of its certificates. `look_up` resolves a name.
-pub fn predict(certificates: &[Certificate], host: &str, look_up: impl FnOnce(&str) -> Vec<IpAddr>) -> Match {
+/// Predicts whether a server that connects to `host` accepts one of its certificates. It may resolve the name.
+#[must_use]
+pub fn predict(certificates: &[Certificate], host: &str) -> Match {
+    predict_with(certificates, host, |host| {
+        (host, 0).to_socket_addrs().into_iter().flatten().map(|at| at.ip()).collect()
+    })
+}
+
+/// Whether only servers that list this one accept its connections, because its certificates have neither an address by
+/// which others reach it nor the host of one of the `others`.
+#[must_use]
+pub fn is_known_only_by_own_line(certificates: &[Certificate], others: &[String]) -> bool {
+    let is_local = |host: &String| host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+    let mut addresses = certificates.iter().flat_map(|c| &c.hosts).filter_map(address_of);
+    !addresses.any(|ip| !ip.is_loopback() || others.iter().any(is_local))
+        && !others.iter().any(|host| certificates.iter().any(|c| c.is_for(IpAddr::from([0; 4]), Some(host))))
+}
+
+fn predict_with(certificates: &[Certificate], host: &str, look_up: impl FnOnce(&str) -> Vec<IpAddr>) -> Match {
     let is_for = |ip| certificates.iter().any(|certificate| certificate.is_for(ip, Some(host)));
     let addresses = || certificates.iter().flat_map(|c| &c.hosts).filter_map(address_of);
     let own = match without_zone(host).parse::<IpAddr>() {
@@ -62,7 +79,7 @@ mod tests {
             let predicted = [&name, &address, &elsewhere, &local].map(|valid_for| {
                 let (subject, hosts) = (String::new(), vec![valid_for.clone()]);
                 let certificate = Certificate { subject, from: 0, until: 0, hosts, common_name: None };
-                predict(&[certificate], host, |_| resolved.to_vec())
+                predict_with(&[certificate], host, |_| resolved.to_vec())
             });
             assert_eq!(predicted, wanted, "{host}");
         }

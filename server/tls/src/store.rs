@@ -86,6 +86,14 @@ impl StoreSettings {
         self.open(location).ok()?.entries.is_empty().then(|| location.with_file_name("tls.key"))
     }
 
+    /// Returns the file with the private key, if its mode and those of its directories let every user read it.
+    pub(super) fn exposed_key(&self) -> Option<PathBuf> {
+        let file = self.separate_key().or_else(|| self.location.clone())?;
+        let allows = |path: &Path, bit: u32| fs::metadata(path).is_ok_and(|metadata| metadata.mode() & bit != 0);
+        let real = fs::canonicalize(&file).ok()?;
+        (allows(&real, 0o004) && real.ancestors().skip(1).all(|directory| allows(directory, 0o001))).then_some(file)
+    }
+
     /// Returns the paths of the store and its password file.
     pub(crate) fn files(&self) -> impl Iterator<Item = &Path> {
         [&self.location, &self.password_path].into_iter().flatten().map(PathBuf::as_path)

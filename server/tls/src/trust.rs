@@ -1,5 +1,6 @@
 //! Connects path validation and signature verification to rustls.
 
+use std::fmt;
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -15,14 +16,23 @@ use crate::signature::{PublicKey, SCHEMES};
 /// The maximum size of the CA names in a certificate request, in bytes. Java rejects handshake messages over 32 KiB.
 const HINTS_MAX: usize = 24 << 10;
 
+/// Returns the present trust store of another group of ports.
+pub(super) type Guests = Box<dyn Fn() -> Arc<Trust> + Send + Sync>;
+
 /// The trust store of one group of ports. Host names are verified after the handshake, when the address is known.
-#[derive(Debug)]
 pub(super) struct Trust {
     pub(super) anchors: Anchors,
     revocation: Option<Arc<Revocation>>,
     /// The subjects of the anchors, by which a client chooses its certificate. An empty list allows any.
     hints: Vec<DistinguishedName>,
     auth: ClientAuth,
+    guests: Option<Guests>,
+}
+
+impl fmt::Debug for Trust {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.anchors.fmt(f)
+    }
 }
 
 impl Trust {
@@ -36,7 +46,13 @@ impl Trust {
         if subjects.iter().map(|subject| subject.len() + 2).sum::<usize>() > HINTS_MAX {
             subjects.clear();
         }
-        Ok(Self { anchors, revocation, hints: subjects.into_iter().map(DistinguishedName::from).collect(), auth })
+        let hints = subjects.into_iter().map(DistinguishedName::from).collect();
+        Ok(Self { anchors, revocation, hints, auth, guests: None })
+    }
+
+    /// Also accepts the clients of another trust store. That one is reloaded by itself, so no CAs are named to clients.
+    pub(super) fn with_guests(self, guests: Option<Guests>) -> Self {
+        if guests.is_some() { Self { guests, hints: Vec::new(), ..self } } else { self }
     }
 
     /// Validates a chain that starts with the leaf, as a handshake would.
@@ -91,7 +107,13 @@ impl ClientCertVerifier for Trust {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.check(end_entity, intermediates, Role::Client, now)?;
+        self.check(end_entity, intermediates, Role::Client, now).or_else(|own| {
+            // A certificate that the lists of this store reject must not get in as a guest.
+            let is_foreign = || self.anchors.validate(end_entity, intermediates, Role::Client, now, None).is_err();
+            let Some(guests) = self.guests.as_ref().filter(|_| is_foreign()) else { return Err(own) };
+            let checked = guests().check(end_entity, intermediates, Role::Client, now);
+            checked.map_err(|theirs| if own == CertificateError::UnknownIssuer { theirs } else { own })
+        })?;
         Ok(ClientCertVerified::assertion())
     }
     fn verify_tls12_signature(

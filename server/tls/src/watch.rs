@@ -8,7 +8,7 @@ use quorate_core::ids::Millis;
 use tracing::{error, info, warn};
 
 use crate::store::fingerprint;
-use crate::{Keys, StoreSettings, TlsSettings, now_ms};
+use crate::{Keys, PortGroup, StoreSettings, TlsSettings, now_ms};
 
 /// The interval between checks of the files. A changed file is reloaded only once it is the same in two checks in a
 /// row, because it may be written in several steps.
@@ -59,6 +59,9 @@ fn keep_watching(keys: &Weak<Keys>, reload: bool) {
             match keys.reload() {
                 Ok(()) => {
                     info!("{name}: reloaded the changed stores; they apply to new connections");
+                    if let Some(Err(why)) = (keys.family == PortGroup::Servers).then(|| keys.trusts_itself()) {
+                        warn!("{name}: servers with this trust store reject this server's certificate: {why}");
+                    }
                     warn_about_expiry(&keys);
                     warn_about_revocation_lists(&keys);
                 }

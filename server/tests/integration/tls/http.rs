@@ -148,6 +148,26 @@ fn a_certificate_that_the_client_port_rejects_gives_no_identity() {
 }
 
 #[test]
+fn the_admin_port_accepts_the_clients_of_another_ca_than_the_servers() {
+    let of_servers = certificate_path("other-ca.pem");
+    let lines = format!(
+        "client.portUnification=true\n{}admin.portUnification=true\nadmin.needClientAuth=true\n{ALICE_ADMINISTERS}\
+         ssl.quorum.trustStore.location={of_servers}\n",
+        stores()
+    );
+    let only_servers = format!("{lines}ssl.quorum.server.trustStore.location={of_servers}\n");
+    for (lines, accepts_clients) in [(&lines, true), (&only_servers, false)] {
+        let (_server, admin) = start(lines);
+        eventually("the server to be ready", || fetch_plain(admin, "/commands/ready").contains(" 200 ").then_some(()));
+        let serves =
+            |path: &str, who: &str| fetch(admin, path, Some(who)).is_ok_and(|it| it.starts_with("HTTP/1.1 200"));
+        assert_eq!(serves("/commands/changes", "client-alice.pem"), accepts_clients);
+        assert!(serves("/commands/condition", "client-other-ca.pem"));
+        assert!(!serves("/commands/condition", "client-expired.pem"));
+    }
+}
+
+#[test]
 fn metrics_with_tls() {
     let metrics = free_address();
     let port = metrics.port();

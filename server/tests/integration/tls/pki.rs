@@ -61,20 +61,22 @@ fn handshake(server: &Keys, client: rustls::ClientConfig) -> Result<[String; 2],
     Ok(sides.map(|side| Certificate::read(&side.peer_certificates().unwrap()[0]).unwrap().subject))
 }
 
+/// Runs a handshake with the client of this name, which accepts any server.
+fn verdict(server: &Keys, client: &str) -> Result<[String; 2], String> {
+    let mut config = (*server.dials()).clone();
+    config.dangerous().set_certificate_verifier(Arc::new(AcceptAnyServer));
+    config.client_auth_cert_resolver = unsorted(&format!("clients/{client}.pem"));
+    handshake(server, config)
+}
+
 #[test]
 fn each_case_gets_its_verdict() {
     let cases = fs::read_to_string(pki("cases.txt")).unwrap();
     let mut failures = Vec::new();
     for case in cases.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         let words: Vec<_> = case.split_whitespace().collect();
-        let verdict = load(PortGroup::Clients, &format!("keys/{}", words[0]), &format!("trust/{}", words[1])).and_then(
-            |server| {
-                let mut client = (*server.dials()).clone();
-                client.dangerous().set_certificate_verifier(Arc::new(AcceptAnyServer));
-                client.client_auth_cert_resolver = unsorted(&format!("clients/{}.pem", words[2]));
-                handshake(&server, client)
-            },
-        );
+        let server = load(PortGroup::Clients, &format!("keys/{}", words[0]), &format!("trust/{}", words[1]));
+        let verdict = server.and_then(|server| verdict(&server, words[2]));
         match (&verdict, &*words[4..].join(" ")) {
             (Ok([server, _]), "accepts" | "TLSv1_3") if server == "CN=server" => {}
             (Err(reason), expected) if expected != "accepts" && reason.contains(expected) => {}
@@ -163,6 +165,17 @@ fn a_revocation_list_must_expire_and_cover_all_reasons() {
             found.as_ref().map_or_else(|why| !want.starts_with("CN=") && why.contains(want), |s| s == want);
         assert!(is_expected, "{list}, {client}: {found:?}");
     }
+}
+
+#[test]
+fn a_revoked_certificate_does_not_get_in_as_a_guest() {
+    let (key, trust) = (store("keys/server.pem"), store("trust/strict.pem"));
+    let crl = CrlSettings { enabled: None, location: Some(pki("lists/point.crl")) };
+    let guests = Arc::new(load(PortGroup::Clients, "keys/server.pem", "trust/strict.pem").unwrap());
+    let settings = TlsSettings { key, trust, crl, ..TlsSettings::default() };
+    let admin = Keys::load_with_guests(PortGroup::Admin, settings, HostRules::default(), Some(guests)).unwrap();
+    assert!(verdict(&admin, "revoked").is_err_and(|why| why.contains("was revoked")));
+    assert!(verdict(&admin, "all-reasons").is_ok());
 }
 
 #[test]

@@ -1,9 +1,11 @@
 //! Ensembles that use TLS between their members.
 
+use std::fs;
 use std::io::Read;
 use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt as _;
 
-use crate::support::{eventually, free_address, send};
+use crate::support::{TempDir, eventually, free_address, output_text, run_quorate, send};
 use crate::tls::server::{Server, certificates};
 
 /// The addresses of an ensemble's members and their shared configuration lines.
@@ -106,5 +108,59 @@ fn rolling_upgrade_from_plain_text_to_tls() {
             servers[at] = plan.start(at, &format!("{step}{stores}"));
             wait_until_serving(&servers);
         }
+    }
+}
+
+#[test]
+fn a_renewal_for_another_host_is_not_taken() {
+    let (plan, dir) = (Plan::of(2), TempDir::new("renewal"));
+    let install = |file: &str| fs::copy(certificates().join(file), dir.join("own.pem")).unwrap();
+    install("server.pem");
+    let own = format!("ssl.quorum.keyStore.location={}\nsslQuorumReloadCertFiles=true\n", dir.file("own.pem"));
+    let first = plan.start(0, &format!("{}{own}", secured("server.pem")));
+    eventually("the start", || first.log().contains("New election").then_some(()));
+    install("server-other-name.pem");
+    eventually("the refusal", || first.log().contains("this server's line has the host 127.0.0.1").then_some(()));
+    let servers = [first, plan.start(1, &secured("server.pem"))];
+    wait_until_serving(&servers);
+    install("server-second.pem");
+    eventually("the reload", || servers[0].log().contains("reloaded the changed stores").then_some(()));
+}
+
+/// Returns what `quorate check` says about server 1 with these lines.
+fn check(dir: &TempDir, lines: &str) -> String {
+    fs::write(dir.join("myid"), "1").unwrap();
+    fs::write(dir.join("zoo.cfg"), format!("dataDir={}\ninitLimit=5\nsyncLimit=5\n{lines}", dir.display())).unwrap();
+    let output = run_quorate(&["check", &dir.file("zoo.cfg")]);
+    assert!(output.status.success(), "{output:?}");
+    output_text(&output)
+}
+
+#[test]
+fn check_foretells_that_a_new_server_with_only_a_name_is_rejected() {
+    let dir = TempDir::new("newcomer");
+    let warns = |other: &str, more: &str| {
+        let members = format!("server.1=localhost:1:2\nserver.2={other}:3:4\nreconfigEnabled=true\n");
+        check(&dir, &format!("{members}{}{more}", secured("server-dns-only.pem")))
+            .contains("address in its certificate")
+    };
+    assert!(warns("10.0.0.2", ""));
+    assert!(!warns("localhost", "") && !warns("10.0.0.2", "ssl.quorum.clientHostnameVerification=false\n"));
+    fs::create_dir(dir.join("version-2")).unwrap();
+    fs::write(dir.join("version-2/log.1"), "").unwrap();
+    assert!(!warns("10.0.0.2", ""), "a member is known to the others");
+}
+
+#[test]
+fn check_warns_of_a_key_that_others_can_read() {
+    let dir = TempDir::new("open-key");
+    fs::copy(certificates().join("server.pem"), dir.join("key.pem")).unwrap();
+    let lines = format!("secureClientPort=1\nssl.clientAuth=none\nssl.keyStore.location={}\n", dir.file("key.pem"));
+    // The temporary directory of the machine may itself be closed.
+    let is_reachable = dir.ancestors().skip(1).all(|up| up.metadata().unwrap().permissions().mode() & 1 == 1);
+    for (of_dir, of_file, expected) in [(0o755, 0o644, is_reachable), (0o755, 0o640, false), (0o750, 0o644, false)] {
+        fs::set_permissions(&*dir, fs::Permissions::from_mode(of_dir)).unwrap();
+        fs::set_permissions(dir.join("key.pem"), fs::Permissions::from_mode(of_file)).unwrap();
+        assert_eq!(check(&dir, &lines).contains("key.pem holds a private key"), expected, "{of_dir:o} {of_file:o}");
     }
 }
