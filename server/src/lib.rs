@@ -6,7 +6,9 @@
 pub mod args;
 pub mod check;
 pub mod dev;
+pub mod init;
 pub mod member;
+pub mod profile;
 pub mod serve;
 
 /// Compiles the examples in docs/embedding.md.

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use quorate_server::args::Command;
-use quorate_server::{check, dev, serve};
+use quorate_server::{check, dev, init, profile, serve};
 use quorate_shell::{digest, may_stop, status, top, word};
 use quorate_support::exit::Exit;
 use quorate_support::logging::print_error;
@@ -13,7 +13,7 @@ fn main() -> ExitCode {
     let mut command = Command::from_arguments(std::env::args_os()).unwrap_or_else(|e| e.exit());
     #[cfg(feature = "kerberos")]
     export_krb5_conf(&command);
-    if let Err(why) = dev::choose_ensemble(&mut command) {
+    if let Err(why) = profile::apply(&mut command).and_then(|()| dev::choose_ensemble(&mut command)) {
         print_error(&format!("error: {why}"));
         return Exit::Invalid.into();
     }
@@ -23,6 +23,7 @@ fn main() -> ExitCode {
     }
     let exit = match &command {
         Command::Serve(options) => serve::serve(options).into(),
+        Command::Init(options) => init::init(options).into(),
         Command::Check(options) => check::check(options).into(),
         Command::Dev(options) => dev::dev(options),
         Command::Cli(options) => quorate_shell::shell(options),

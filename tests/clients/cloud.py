@@ -35,7 +35,7 @@ LONGEST_SKEW = timedelta(minutes=15)
 MODIFIED = "Mon, 01 Jan 2024 00:00:00 GMT"
 
 
-def isolated_test(name: str, limit_s: int = 600) -> Callable[[Body], Body]:
+def isolated_test(name: str, limit_s: int = 600, *, on_request: bool = True) -> Callable[[Body], Body]:
     """Registers a test that runs in a process whose network has only loopback."""
 
     def register(body: Body) -> Body:
@@ -50,7 +50,7 @@ def isolated_test(name: str, limit_s: int = 600) -> Callable[[Body], Body]:
             equal(done.returncode, 0, "the exit code")
 
         run.__doc__ = body.__doc__
-        return test(name, limit_s, on_request=True)(run)
+        return test(name, limit_s, ci=False, on_request=on_request)(run)
 
     return register
 

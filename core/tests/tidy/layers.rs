@@ -96,7 +96,7 @@ const MODULES: &[(&str, Layers)] = &[
             "replay",
         ],
     ),
-    ("server", &["args member", "check serve", "dev"]),
+    ("server", &["args member", "check", "serve", "dev", "profile", "init"]),
     ("server/proxy", &["application triggers", "journal", "clients", "connection"]),
     (
         "server/support",

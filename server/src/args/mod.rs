@@ -2,6 +2,7 @@
 
 mod check;
 pub(crate) mod dev;
+mod init;
 mod serve;
 
 use std::ffi::OsString;
@@ -26,12 +27,15 @@ use check::CHECK_EXAMPLES;
 pub use check::Check;
 use dev::DEV_EXAMPLES;
 pub use dev::Dev;
+use init::INIT_EXAMPLES;
+pub use init::Init;
+pub(crate) use init::InitCommand;
 use serve::SERVE_EXAMPLES;
 pub use serve::Serve;
 
 /// The commands by task, as `quorate --help` lists them.
 const GROUPS: [(&str, &[&str]); 6] = [
-    ("Server commands", &["serve", "check", "config-reference", "digest"]),
+    ("Server commands", &["init", "serve", "check", "config-reference", "digest"]),
     ("Client commands", &["cli", "changes", "word"]),
     ("Operations commands", &["status", "top", "members", "may-stop"]),
     ("Backup commands", &["backup", "restore"]),
@@ -43,6 +47,7 @@ const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (ZooKeeper 3.9.6)");
 
 const EXAMPLES: &str = "Examples:
   quorate dev                          run three local servers to try things out
+  quorate init zk1,zk2,zk3             write the files of three secured servers
   quorate serve zoo.cfg                run one server from a ZooKeeper configuration file
   quorate serve 2181 ./data            run a standalone server without a configuration file
   quorate cli create /hello world      create a znode; without a command, open a shell
@@ -55,6 +60,9 @@ Any ZooKeeper client can connect: kazoo, the Java and C clients, zkCli.sh -serve
 #[derive(Debug, Parser)]
 #[command(name = "quorate", version = VERSION, after_help = EXAMPLES, arg_required_else_help = true)]
 pub enum Command {
+    /// Write the configuration and certificates of a secured ensemble, and renew them
+    #[command(after_help = INIT_EXAMPLES)]
+    Init(Init),
     /// Run one server from a ZooKeeper configuration file
     #[command(after_help = SERVE_EXAMPLES)]
     Serve(Serve),

@@ -39,9 +39,9 @@ use status::Status;
 pub use target::choose_ensemble;
 
 /// The variable that tells a command of a dev cluster the connect string.
-const CONNECT_VARIABLE: &str = "QUORATE_CONNECT";
+pub(crate) const CONNECT_VARIABLE: &str = "QUORATE_CONNECT";
 /// The variable that tells a command of a dev cluster its directory.
-const DIR_VARIABLE: &str = "QUORATE_DEV_DIR";
+pub(crate) const DIR_VARIABLE: &str = "QUORATE_DEV_DIR";
 /// How long the greeting waits for the other servers once there is a leader.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
 

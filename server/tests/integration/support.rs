@@ -123,7 +123,7 @@ pub(crate) fn quorate() -> Command {
         // Any variable with JVM flags may apply, or cause a warning.
         command.env_remove(name);
     }
-    command.env_remove("QUORATE_CONNECT").env_remove("QUORATE_DEV_DIR");
+    command.env_remove("QUORATE_CONNECT").env_remove("QUORATE_DEV_DIR").env_remove("QUORATE_PROFILE");
     command
 }
 

@@ -1,4 +1,4 @@
-"""Follows docs/deploying.md on three servers that stand in for Debian hosts."""
+"""Follows "Without certificates" in docs/deploying.md on three servers that stand in for Debian hosts."""
 
 import os
 import subprocess
@@ -17,7 +17,7 @@ PAGE = "deploying.md"
 def deploy(context: Context) -> None:
     """the page gives an ensemble that every tool works with, and that survives restarts and the loss of its leader"""
     site = hosts(context, 3)
-    (config,), (start,), (verify,) = (blocks(PAGE, heading) for heading in ("Configure", "Start", "Verify"))
+    config, start, verify = blocks(PAGE, "Without certificates")
     check("admin.serverPort" in config and "admin.serverAddress" not in config, "the admin port must be reachable")
     for host in site:
         write_join_config(host, site)

@@ -14,7 +14,7 @@ LINES, RECONFIG, JOIN = DEPLOYMENTS = ("lines", "reconfig", "join")
 
 def write_join_config(host: Host, listed: Iterable[Host]) -> None:
     """Writes the zoo.cfg of docs/deploying.md, with this list."""
-    (config,) = blocks("deploying.md", "Configure")
+    config, *_ = blocks("deploying.md", "Without certificates")
     # All hosts share the loopback address, so their ports differ.
     admin_ports = ",".join(f"{each.sid}=127.0.0.1:{each.admin_port}" for each in host.site)
     entries = ",".join(f"127.0.0.1:{each.quorum_port}:{each.election_port}" for each in listed)

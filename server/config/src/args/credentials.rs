@@ -30,6 +30,14 @@ impl Credentials {
     pub fn digest(&self) -> Option<String> {
         self.given().or_else(|| std::env::var(LOGIN_VARIABLE).ok().filter(|login| !login.is_empty()))
     }
+
+    /// Reads the credentials from `file`, unless an option or the environment gives some.
+    pub fn or_read(&mut self, file: &std::path::Path) -> Result<(), String> {
+        if self.digest().is_none() {
+            self.login_file = Some(read(file.to_owned()).map_err(|why| format!("{}: {why}", file.display()))?);
+        }
+        Ok(())
+    }
 }
 
 fn read(file: std::path::PathBuf) -> Result<String, String> {

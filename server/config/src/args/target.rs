@@ -10,7 +10,7 @@ pub const DEFAULT_SERVER: &str = "localhost:2181";
 /// The servers of a remote command, and how to reach them (docs/cli.md#finding-the-ensemble).
 #[derive(Clone, Debug, Default, Args)]
 pub struct Target {
-    /// Client ports of the servers, separated by commas [default: QUORATE_CONNECT, then this machine, then a
+    /// Client ports of the servers, separated by commas [default: QUORATE_CONNECT or QUORATE_PROFILE, then this machine, then a
     /// `quorate dev` running in this directory]
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     pub server: Vec<String>,

@@ -27,7 +27,7 @@ Exit codes (of the last command): 0 success; 1 the command failed or its syntax 
 #[command(mut_arg("login", |login| login.help("Digest credentials, as with `addauth`; QUORATE_LOGIN does not apply here")))]
 pub struct Shell {
     /// Servers to connect to: comma-separated host:port pairs, optionally followed by a chroot such as /app [default:
-    /// QUORATE_CONNECT, then localhost:2181, then a `quorate dev` running in this directory]
+    /// QUORATE_CONNECT or QUORATE_PROFILE, then localhost:2181, then a `quorate dev` running in this directory]
     #[arg(long, value_name = "HOST:PORT")]
     pub server: Option<String>,
     /// Session timeout, such as 10s; a bare number is in milliseconds

@@ -41,8 +41,9 @@ pub struct Members {
     #[allow(missing_docs)]
     #[command(flatten, next_help_heading = "Connection")]
     pub target: Target,
+    #[allow(missing_docs)]
     #[command(flatten)]
-    pub(crate) credentials: Credentials,
+    pub credentials: Credentials,
     #[command(flatten)]
     pub(crate) sasl: Sasl,
     #[command(subcommand)]

@@ -75,8 +75,9 @@ pub struct Top {
     #[allow(missing_docs)]
     #[command(flatten)]
     pub target: Target,
+    #[allow(missing_docs)]
     #[command(flatten)]
-    pub(crate) credentials: Credentials,
+    pub credentials: Credentials,
     /// What to rank by
     #[arg(long, value_enum, default_value_t = Rank::Requests)]
     pub(crate) sort: Rank,

@@ -20,7 +20,7 @@ pub struct Word {
     /// The four-letter word, such as srvr or mntr
     #[arg(value_name = "WORD", value_parser = four_letters)]
     pub word: String,
-    /// The client port to send it to [default: QUORATE_CONNECT, then localhost:2181, then a `quorate dev` running in
+    /// The client port to send it to [default: QUORATE_CONNECT or QUORATE_PROFILE, then localhost:2181, then a `quorate dev` running in
     /// this directory]
     #[arg(long, value_name = "HOST:PORT")]
     pub server: Option<String>,

@@ -9,6 +9,7 @@ mod client;
 mod clients;
 mod fuzz;
 mod http;
+mod init;
 mod many_connections;
 mod pki;
 mod recorded;
