@@ -159,6 +159,8 @@ def test_the_chart_has_the_version_of_the_binary():
         ("replicaCount=16", "replicaCount"),
         ("persistence.size=10", "size"),
         ("tls.quorum.enabled=true", "existingSecret"),
+        ("secure.enabled=true,tls.quorum.enabled=true,tls.quorum.existingSecret=a", "its own certificates"),
+        ("secure.clients={A_b}", "clients"),
         ("auth.client.enabled=true", "serverUsers"),
         ("config.dataDir=/tmp", "dataDir"),
         ("podLabels.app=other", "app"),

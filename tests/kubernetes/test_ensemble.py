@@ -1,9 +1,12 @@
 """The chart under a writing client. No step may lose an acknowledged write, crash a pod or need an operator."""
 
+import base64
 import json
 import ssl
 import urllib.request
 
+from clients.manual.runbook import blocks
+from clients.writer import connect
 from control_plane import issue_certificate
 from installation import CHART, LOGIN, admin, voters, word
 from procedures import restore_online
@@ -139,3 +142,45 @@ def test_tls_authentication_and_backup(site):
     site.run("""kubectl patch secret passwords -p '{"stringData": {"quorum-password": "third"}}'""")
     site.crash(3)
     site.settle(4)
+
+
+def test_secure_from_one_value(site):
+    def secret(name):
+        data = json.loads(site.run(f"kubectl get secret quorate-secure-{name} -o json"))["data"]
+        return {key: base64.b64decode(value) for key, value in data.items()}
+
+    def settle(replicas):
+        site.until("the pods", lambda: site.is_rolled_out(replicas))
+        site.until("a healthy ensemble", lambda: site.pods[0].execute(["quorate", "status"])[0] == 0)
+
+    install, renew = blocks("kubernetes.md", "Security")
+    site.run(install.replace("image.repository=REGISTRY/quorate,", ""))
+    settle(3)
+    for name, content in secret("client-app").items():
+        (site.directory / name).write_bytes(content)
+    files = {"ca": "ca.crt", "certfile": "tls.crt", "keyfile": "tls.key"}
+    options = {key: str(site.directory / name) for key, name in files.items()} | {"use_ssl": True}
+    client = connect(site.context, f"quorate.{site.namespace}.svc.cluster.local:3181", check_hostname=True, **options)
+    _, stat = client.create("/app", b"kept", include_data=True)
+    assert not word(site.pods[0], "srvr") and "certificate is required" in admin(site.pods[0], "monitor")["error"]
+
+    before = [secret(name) for name in ("ca", "server", "client-app")]
+    site.run(f"helm upgrade quorate {CHART} --reuse-values --set replicaCount=4,backup.enabled=true")
+    settle(4)
+    assert before == [secret(name) for name in ("ca", "server", "client-app")]
+    for command in ("members", "top --once", "cli get /app", "may-stop --config /conf/zoo.cfg --wait 30"):
+        site.quorate(3, command)
+    site.until("a backup", lambda: site.backup and site.backup.execute("quorate backup verify /backup/quorate".split())[0] == 0)
+    client.delete("/app")
+    site.follow(blocks("kubernetes-recovery.md", "Restore online")[0].replace("14:01", f"{stat.czxid:#x}"))
+    client.sync("/app")
+    assert client.get("/app")[0] == b"kept"
+
+    site.run(renew)
+    renewed = secret("server")["tls.crt"].decode()
+    assert secret("ca") == before[0] and renewed != before[1]["tls.crt"].decode()
+    site.until("the renewal", lambda: ssl.get_server_certificate((site.pods[0].address, 3888)) == renewed)
+    site.crash(1)
+    settle(4)
+    site.run("kubectl delete secret quorate-secure-ca")
+    assert "replicaCount=0" in site.run(f"! helm upgrade quorate {CHART} --reuse-values 2>&1")

@@ -71,7 +71,7 @@ persistentVolumeClaimRetentionPolicy: {}
 
 auth:
   # A Secret whose key `login` is super:PASSWORD, for `quorate members` and backups. The default is the Secret with the
-  # StatefulSet's name, if it exists.
+  # StatefulSet's name, if it exists. With secure.enabled, the default is a generated password.
   existingSecret: ""
   # Requires every client to authenticate with SASL.
   client:
@@ -88,7 +88,15 @@ auth:
     # Its key `quorum-password` has the password, without commas, semicolons or spaces.
     existingSecret: ""
 
-# Each Secret has the keys tls.crt, tls.key and ca.crt, as cert-manager writes them. Renewals need no restart.
+# Issues certificates and a super user, as `quorate init` does, and closes every port to callers without a certificate,
+# except for health probes and metrics. Clients use TLS on port 3181. See docs/kubernetes.md.
+secure:
+  enabled: false
+  # Each name gets a certificate, in the Secret NAME-secure-client-THAT_NAME.
+  clients: []
+
+# For certificates of your own. Each Secret has the keys tls.crt, tls.key and ca.crt, as cert-manager writes them.
+# Renewals need no restart.
 tls:
   # Serves clients with TLS on port 3181.
   client:

@@ -150,3 +150,16 @@ because its cluster may have too few nodes, or its volumes may be tied to one.
 {{- end -}}
 {{- toYaml $own -}}
 {{- end -}}
+
+{{- /* Each of these is empty if clients do not get that port. */ -}}
+{{- define "quorate.hasTlsPort" -}}
+{{- if or (.Values.secure).enabled .Values.tls.client.enabled }}true{{ end -}}
+{{- end -}}
+{{- define "quorate.hasPlainPort" -}}
+{{- if not (or (.Values.secure).enabled .Values.service.disableBaseClientPort) }}true{{ end -}}
+{{- end -}}
+
+{{- /* The Secret with the super user. */ -}}
+{{- define "quorate.loginSecret" -}}
+{{- .Values.auth.existingSecret | default (printf "%s%s" (include "quorate.name" .) (empty (.Values.secure).enabled | ternary "" "-secure-ca")) | quote -}}
+{{- end -}}

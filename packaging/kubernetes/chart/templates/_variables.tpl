@@ -32,7 +32,7 @@
 # The super user, as super:PASSWORD.
 - name: QUORATE_LOGIN
   valueFrom:
-    secretKeyRef: {name: {{ .Values.auth.existingSecret | default $name | quote }}, key: login, optional: {{ empty .Values.auth.existingSecret }}}
+    secretKeyRef: {name: {{ include "quorate.loginSecret" . }}, key: login, optional: {{ empty .Values.auth.existingSecret }}}
 # Keep snapshots and transaction logs on the same volume.
 - {name: ZOO_DATA_LOG_DIR, value: /data}
 - {name: ZOO_AUTOPURGE_PURGEINTERVAL, value: "{{ dig "purgeInterval" 24 (.Values.autopurge | default dict) | int }}"}
@@ -85,6 +85,13 @@
 - {name: ZOO_TLS_CLIENT_AUTH, value: {{ .Values.tls.client.auth }}}
 {{- end }}
 {{- $config := deepCopy .Values.config }}
+{{- if (.Values.secure).enabled }}
+- {name: QUORATE_PROFILE, value: /tls/client-admin}
+{{- $own := dict "secureClientPort" 3181 "sslQuorum" true "sslQuorumReloadCertFiles" true "admin.portUnification" true "admin.needClientAuth" true }}
+{{- $_ := merge $own (dict "ssl.keyStore.location" "/tls/server/tls.crt" "ssl.trustStore.location" "/tls/server/clients-ca.crt") }}
+{{- $_ := merge $own (dict "ssl.quorum.keyStore.location" "/tls/server/tls.crt" "ssl.quorum.trustStore.location" "/tls/server/ca.crt") }}
+{{- $config = mergeOverwrite $own $config }}
+{{- end }}
 {{- if and .Values.tls.quorum.enabled (not (hasKey $config "sslQuorumReloadCertFiles")) }}
 {{- $_ := set $config "sslQuorumReloadCertFiles" true }}
 {{- end }}

@@ -1,5 +1,6 @@
 {{- if .Values.backup.enabled }}
 {{- $name := include "quorate.name" . }}
+{{- $isSecure := not (empty (.Values.secure).enabled) }}
 {{- $admins := list }}
 {{- range until (max 1 .Values.replicaCount | int) }}
 {{- $admins = append $admins (printf "%s-%d.%s-members:8080" $name . $name) }}
@@ -56,9 +57,12 @@ spec:
               value: {{ join "," $admins }}
             - name: QUORATE_LOGIN
               valueFrom:
-                secretKeyRef: {name: {{ $.Values.auth.existingSecret | default $name | quote }}, key: login}
+                secretKeyRef: {name: {{ include "quorate.loginSecret" $ }}, key: login}
             # For an online restore.
-            - {name: SERVERS, value: {{ join "," $admins | replace ":8080" ":2181" | quote }}}
+            - {name: SERVERS, value: {{ join "," $admins | replace ":8080" (ternary ":3181" ":2181" $isSecure) | quote }}}
+            {{- if $isSecure }}
+            - {name: QUORATE_PROFILE, value: /tls/client-admin}
+            {{- end }}
             {{- if and $.Values.auth.client.enabled $.Values.auth.client.clientUser }}
             {{- include "quorate.clientUser" $.Values.auth.client | nindent 12 }}
             {{- end }}
@@ -73,7 +77,14 @@ spec:
             {{- end }}
             # A snapshot for object storage is checked here before it is uploaded.
             - {name: scratch, mountPath: /tmp}
+            {{- if $isSecure }}
+            - {name: profile, mountPath: /tls/client-admin, readOnly: true}
+            {{- end }}
       volumes:
+        {{- if $isSecure }}
+        - name: profile
+          secret: {secretName: {{ $name }}-secure-client-admin}
+        {{- end }}
         {{- if $hasVolume }}
         - name: backup
           persistentVolumeClaim: {claimName: {{ .persistence.existingClaim | default (printf "%s-backup" $name) | quote }}}

@@ -20,12 +20,12 @@ spec:
       ports:
         - port: 8080
         # For an online restore.
-        - port: 2181
+        - port: {{ if (.Values.secure).enabled }}3181{{ else }}2181{{ end }}
     - ports:
-        {{- if not .Values.service.disableBaseClientPort }}
+        {{- if include "quorate.hasPlainPort" . }}
         - port: 2181
         {{- end }}
-        {{- if .Values.tls.client.enabled }}
+        {{- if include "quorate.hasTlsPort" . }}
         - port: 3181
         {{- end }}
       {{- if not .Values.networkPolicy.allowExternal }}

@@ -1,6 +1,6 @@
 {{- $name := include "quorate.name" . -}}
 {{- $service := .Values.service -}}
-{{- if and $service.disableBaseClientPort (not .Values.tls.client.enabled) }}
+{{- if and $service.disableBaseClientPort (not (include "quorate.hasTlsPort" .)) }}
 {{- fail "service.disableBaseClientPort leaves no port for clients: set tls.client.enabled too" }}
 {{- end -}}
 apiVersion: v1
@@ -12,7 +12,7 @@ spec:
   {{- include "quorate.fields" (dict "from" $service "indent" 2 "keys" (list "type" "clusterIP" "loadBalancerIP" "loadBalancerSourceRanges" "externalTrafficPolicy" "sessionAffinity")) }}
   selector: {app: {{ $name }}}
   ports:
-    {{- if not $service.disableBaseClientPort }}
+    {{- if include "quorate.hasPlainPort" . }}
     - name: client
       port: {{ ($service.ports).client | default 2181 }}
       targetPort: client
@@ -20,7 +20,7 @@ spec:
       nodePort: {{ . }}
       {{- end }}
     {{- end }}
-    {{- if .Values.tls.client.enabled }}
+    {{- if include "quorate.hasTlsPort" . }}
     - name: client-tls
       port: {{ ($service.ports).tls | default 3181 }}
       targetPort: client-tls
@@ -41,7 +41,11 @@ spec:
   publishNotReadyAddresses: true
   selector: {app: {{ $name }}}
   ports:
+    {{- if (.Values.secure).enabled }}
+    - {name: client-tls, port: 3181}
+    {{- else }}
     - {name: client, port: 2181}
+    {{- end }}
     - {name: quorum, port: 2888}
     - {name: election, port: 3888}
     - {name: admin, port: 8080}

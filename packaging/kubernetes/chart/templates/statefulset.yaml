@@ -1,5 +1,6 @@
 {{- $name := include "quorate.name" . -}}
 {{- $maintenance := .Values.maintenance.enabled -}}
+{{- $secure := empty (.Values.secure).enabled | ternary list (list "server" "client-admin") -}}
 {{- $persistence := .Values.persistence -}}
 {{- if and $persistence.existingClaim (or (not $persistence.enabled) (gt (int .Values.replicaCount) 1)) }}
 {{- fail (printf "persistence.existingClaim needs persistence.enabled and at most one replica, because servers cannot share a volume. For more, create claims named data-%s-0, data-%s-1 and so on" $name $name) }}
@@ -68,8 +69,10 @@ spec:
           # An image from before --join rejects the option. It would ignore the variable, and start standalone.
           args: [quorate, serve, /conf/zoo.cfg, --join, $(QUORATE_JOIN)]
           ports:
+            {{- if not $secure }}
             - {name: client, containerPort: 2181}
-            {{- if .Values.tls.client.enabled }}
+            {{- end }}
+            {{- if include "quorate.hasTlsPort" . }}
             - {name: client-tls, containerPort: 3181}
             {{- end }}
             - {name: quorum, containerPort: 2888}
@@ -102,6 +105,9 @@ spec:
             - {name: {{ $kind }}-tls, mountPath: /tls/{{ $kind }}, readOnly: true}
             {{- end }}
             {{- end }}
+            {{- range $secure }}
+            - {name: secure-{{ . }}, mountPath: /tls/{{ . }}, readOnly: true}
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -123,6 +129,10 @@ spec:
         - name: {{ $kind }}-tls
           secret: {secretName: {{ quote $tls.existingSecret }}}
         {{- end }}
+        {{- end }}
+        {{- range $secure }}
+        - name: secure-{{ . }}
+          secret: {secretName: {{ $name }}-secure-{{ . }}}
         {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
