@@ -8,7 +8,7 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use crate::content::Content;
 use crate::crl::Crl;
 use crate::der::{self, SEQUENCE, Value};
-use crate::path::{self, Anchors, Role};
+use crate::path::{self, Anchors, Role, library};
 use crate::{Certificate, identity, jks, store};
 
 /// The password of the stores among the test vectors.
@@ -42,7 +42,9 @@ pub fn certificates(bytes: &[u8]) -> bool {
     }
     let Ok(parsed) = chain.iter().map(|der| path::parse(der)).collect::<Result<Vec<_>, _>>() else { return false };
     let _ = path::check_usage(&parsed[0], Role::Server);
-    path::check_path(&parsed.iter().collect::<Vec<_>>(), now).is_ok()
+    let last = &parsed[parsed.len() - 1];
+    let anchors = [library::anchor(last.issuer(), last.public_key())];
+    library::find_path(&parsed, &anchors, now, |_, _| Ok(()), |_, _| Ok(())).is_ok()
 }
 
 /// Reads a revocation list in DER, and applies it to the certificates that follow it. Returns whether it is usable.

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use x509_parser::x509::{AttributeTypeAndValue, X509Name};
+use x509_parser::x509::{AttributeTypeAndValue, RelativeDistinguishedName, X509Name};
 
 use crate::der;
 
@@ -26,40 +26,29 @@ pub(super) fn text(name: &X509Name<'_>) -> String {
     parts.into_iter().rev().collect::<Vec<_>>().join(",")
 }
 
-/// A name in the form in which names are compared: for each component, the sorted types and values of its attributes.
-pub(super) type Canonical = Vec<Vec<(Vec<u8>, Vec<u8>)>>;
+/// A name in the form in which names are compared: its components in DER, with normalised and sorted attributes.
+pub(super) type Canonical = Vec<u8>;
 
 /// Normalises a name as Java does: case, repeated spaces, control characters at either end and the choice between
 /// UTF8String and PrintableString do not matter.
 pub(super) fn canonical(name: &X509Name<'_>) -> Canonical {
-    normalised(name, |attribute| {
-        let text =
-            str::from_utf8(attribute.as_slice()).ok().filter(|_| matches!(attribute.attr_value().tag().0, 12 | 19));
-        text.map(|text| quorate_core::config::java_trim(text).to_owned())
-    })
-}
-
-/// Normalises a name so that neither the type of a string nor the kind of white space matters. Names that look the same
-/// must not escape an excluded subtree.
-pub(super) fn loose(name: &X509Name<'_>) -> Canonical {
-    normalised(name, |attribute| Some(string(attribute)?.replace(|c: char| c.is_whitespace() || c.is_control(), " ")))
-}
-
-/// `text_of` returns the values that are compared as text. All others are compared as they are encoded.
-fn normalised(name: &X509Name<'_>, text_of: impl Fn(&AttributeTypeAndValue<'_>) -> Option<String>) -> Canonical {
     let normalise = |attribute: &AttributeTypeAndValue<'_>| {
-        let value = match text_of(attribute) {
+        let tag = u8::try_from(attribute.attr_value().tag().0).unwrap_or(0);
+        let value = match str::from_utf8(attribute.as_slice()).ok().filter(|_| matches!(tag, 12 | 19)) {
             Some(text) => {
-                let words: Vec<_> = text.split(' ').filter(|word| !word.is_empty()).collect();
-                der::value(12, &[words.join(" ").to_lowercase().as_bytes()])
+                let words = quorate_core::config::java_trim(text).split(' ').filter(|word| !word.is_empty());
+                der::value(12, &[words.collect::<Vec<_>>().join(" ").to_lowercase().as_bytes()])
             }
-            None => der::value(u8::try_from(attribute.attr_value().tag().0).unwrap_or(0), &[attribute.as_slice()]),
+            None => der::value(tag, &[attribute.as_slice()]),
         };
-        (attribute.attr_type().as_bytes().to_vec(), value)
+        der::value(der::SEQUENCE, &[&der::value(der::OID, &[attribute.attr_type().as_bytes()]), &value])
     };
-    let mut components: Canonical = name.iter_rdn().map(|part| part.iter().map(normalise).collect()).collect();
-    components.iter_mut().for_each(|component| component.sort());
-    components
+    let component = |part: &RelativeDistinguishedName<'_>| {
+        let mut attributes: Vec<_> = part.iter().map(normalise).collect();
+        attributes.sort();
+        der::value(der::SET, &[&attributes.concat()])
+    };
+    name.iter_rdn().flat_map(component).collect()
 }
 
 fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {

@@ -224,7 +224,8 @@ impl Lists {
         let own: Vec<_> = own.iter().filter_map(|der| path::parse(der).ok()).collect();
         let revoked = |certificate: &X509Certificate<'_>| {
             let is_issuer = |ca: &&X509Certificate<'_>| {
-                ca.subject().as_raw() == certificate.issuer().as_raw() && path::check_signature(certificate, ca).is_ok()
+                ca.subject().as_raw() == certificate.issuer().as_raw()
+                    && path::check_signature(certificate, ca.public_key()).is_ok()
             };
             let checked = match (trusted.iter().find(is_issuer), own.iter().find(is_issuer)) {
                 (Some(issuer), _) | (_, Some(issuer)) => self.check_trusted(certificate, Some(issuer)),

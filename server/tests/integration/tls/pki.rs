@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use quorate_net::Credentials as _;
 use quorate_tls::{Certificate, CrlSettings, HostRules, Keys, PortGroup, Secret, StoreSettings, TlsSettings};
+use rcgen::GeneralSubtree::{DnsName, IpAddress};
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, NameConstraints};
 use rustls::client::ResolvesClientCert;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
@@ -102,6 +104,72 @@ fn servers_validate_each_other_in_both_roles() {
         [("client-purpose", "lacks serverAuth"), ("server-purpose", "lacks clientAuth"), ("by-pinned", "not a CA")]
     {
         assert!(between(file).is_err_and(|error| error.contains(reason)), "{file}");
+    }
+}
+
+/// The cases of `cases.txt` were made once, by OpenSSL. These vary the names below one CA that is constrained.
+#[test]
+fn name_constraints_apply_to_every_name_that_can_match_a_host() {
+    let new = |common: &str, alternatives: &str, is_ca: bool| {
+        let mut new =
+            CertificateParams::new(alternatives.split_whitespace().map(String::from).collect::<Vec<_>>()).unwrap();
+        new.distinguished_name.push(DnType::CommonName, common);
+        new.is_ca = if is_ca { IsCa::Ca(BasicConstraints::Unconstrained) } else { IsCa::NoCa };
+        new
+    };
+    let root = CertifiedIssuer::self_signed(new("root", "", true), KeyPair::generate().unwrap()).unwrap();
+    let mut team = new("team", "", true);
+    team.name_constraints = Some(NameConstraints {
+        permitted_subtrees: vec![DnsName("team.test".into()), IpAddress("10.0.0.0/8".parse().unwrap())],
+        excluded_subtrees: vec![DnsName("a.closed.team.test".into())],
+    });
+    let team = CertifiedIssuer::signed_by(team, KeyPair::generate().unwrap(), &root).unwrap();
+    let dir = TempDir::new("constraints");
+    fs::write(dir.join("root.pem"), root.pem()).unwrap();
+    let keys = load(PortGroup::Clients, "keys/server.pem", &dir.file("root.pem")).unwrap();
+    for (common, alternatives, expected) in [
+        ("a.team.test", "", true),
+        ("*.team.test", "", true),
+        ("10.0.0.1", "", true),
+        ("Alice Smith", "", true),
+        ("a.zk.test", "a.team.test 10.0.0.1", true),
+        ("*.zk.test", "", false),
+        ("*.zk.test", "10.0.0.1", false),
+        ("z*.zk.test", "", false),
+        ("a_b.zk.test", "", false),
+        ("11.0.0.1", "", false),
+        ("::ffff:11.0.0.1", "", false),
+        ("Alice Smith", "a.zk.test", false),
+        ("Alice Smith", "a.team.test 11.0.0.1", false),
+        ("Alice Smith", "*.closed.team.test", false),
+    ] {
+        let leaf = new(common, alternatives, false).signed_by(&KeyPair::generate().unwrap(), &team).unwrap();
+        let found = keys.client_subject(&[leaf.der().clone(), team.der().clone()], ([127, 0, 0, 1], 1).into());
+        assert_eq!(found.is_ok(), expected, "{common} [{alternatives}]: {found:?}");
+    }
+}
+
+#[test]
+fn a_change_to_any_signed_byte_of_a_chain_is_rejected() {
+    let keys = load(PortGroup::Clients, "keys/server.pem", "trust/all.pem").unwrap();
+    let accepts = |chain: &[Vec<u8>]| {
+        let chain: Vec<_> = chain.iter().cloned().map(CertificateDer::from).collect();
+        keys.client_subject(&chain, ([127, 0, 0, 1], 1).into()).is_ok()
+    };
+    for client in ["version-1", "intermediate"] {
+        let chain = CertificateDer::pem_file_iter(pki(&format!("clients/{client}.pem"))).unwrap();
+        let chain: Vec<_> = chain.map(|der| der.unwrap().to_vec()).collect();
+        assert!(accepts(&chain));
+        for (index, der) in chain.iter().enumerate() {
+            let (_, parsed) = x509_parser::parse_x509_certificate(der).unwrap();
+            // The signed part follows the header of the certificate.
+            let header = 2 + usize::from(der[1] & 0x7f);
+            for at in header..header + parsed.tbs_certificate.as_ref().len() {
+                let mut changed = chain.clone();
+                changed[index][at] ^= 1 << (at % 8);
+                assert!(!accepts(&changed), "{client}: byte {at} of certificate {index}");
+            }
+        }
     }
 }
 

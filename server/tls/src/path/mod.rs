@@ -1,46 +1,28 @@
-//! Certification path validation (RFC 5280, section 6) with the verdicts of Java's PKIX validator, which ZooKeeper
-//! uses.
+//! Decides whether a peer's certificate is trusted, with the verdicts of Java, which ZooKeeper uses.
 //!
-//! rustls applies the rules of the public web, which reject much of what private CAs issue: version 1 certificates,
-//! self-signed leaves with `CA:TRUE`, critical policies, constraints on directory names. They also let any certificate
-//! in the trust store act as a CA. OpenSSL's validator would add a system library to every build. The cases in
-//! `server/tests/vectors/security/pki` run against both servers.
+//! A library finds and validates the path. This module adds what that leaves out: pinned certificates, key usage, which
+//! trusted certificates may sign others, and revocation. OpenSSL's validator would add a system library or Perl to
+//! every build. The cases in `server/tests/vectors/security/pki` run against both servers.
 
-mod names;
-mod policies;
+pub(super) mod library;
 
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
 use rustls::{CertificateError, OtherError};
 use x509_parser::certificate::X509Certificate;
-use x509_parser::extensions::{ParsedExtension, X509Extension};
 use x509_parser::prelude::FromDer;
-use x509_parser::x509::X509Version;
+use x509_parser::x509::{SubjectPublicKeyInfo, X509Version};
 
-use crate::der::Value;
-use crate::name::{self, Canonical};
+use crate::name;
 use crate::signature::{Algorithm, PublicKey};
 
 /// The maximum number of certificates that a peer may send, as in Java.
 pub(super) const CHAIN_MAX: usize = 10;
-/// The maximum number of signatures verified in one path search. Certificates that sign each other could otherwise keep
-/// a thread busy.
-const SIGNATURES_MAX: usize = 50;
-/// Extensions that restrict a certificate. They may be critical, and must be well-formed even if they are not.
-const RESTRICTIONS: &[&str] = &[
-    "2.5.29.15", // key usage
-    "2.5.29.19", // basic constraints
-    "2.5.29.30", // name constraints
-    "2.5.29.33", // policy mappings
-    "2.5.29.36", // policy constraints
-    "2.5.29.37", // extended key usage
-    "2.5.29.54", // inhibit anyPolicy
-];
-/// The other extensions that may be critical: subject alternative name and certificate policies.
-const DESCRIPTIONS: &[&str] = &["2.5.29.17", "2.5.29.32"];
+/// Key usage, policy constraints and extended key usage. If one were unreadable, it would restrict nothing.
+const RESTRICTIONS: &[&str] = &["2.5.29.15", "2.5.29.36", "2.5.29.37"];
 /// Server Gated Cryptography of Microsoft and Netscape, which Java accepts in place of serverAuth.
 const GATED_SERVER: &[&str] = &["1.3.6.1.4.1.311.10.3.3", "2.16.840.1.113730.4.1"];
 
@@ -132,19 +114,20 @@ pub(super) trait RevocationCheck {
 
 /// The certificates of a trust store.
 #[derive(Debug)]
-pub(super) struct Anchors(Vec<(Canonical, CertificateDer<'static>)>);
+pub(super) struct Anchors {
+    certificates: Vec<CertificateDer<'static>>,
+    /// The same, in the library's form.
+    anchors: Vec<TrustAnchor<'static>>,
+}
 
 impl Anchors {
     pub(super) fn new(certificates: Vec<CertificateDer<'static>>) -> Result<Self, CertificateError> {
-        let anchor = |der: CertificateDer<'static>| {
-            let subject = name::canonical(parse(&der)?.subject());
-            Ok((subject, der))
-        };
-        certificates.into_iter().map(anchor).collect::<Result<_, _>>().map(Self)
+        let anchor = |der: &CertificateDer<'_>| parse(der).map(|it| library::anchor(it.subject(), it.public_key()));
+        Ok(Self { anchors: certificates.iter().map(anchor).collect::<Result<_, _>>()?, certificates })
     }
 
     pub(super) fn certificates(&self) -> Vec<X509Certificate<'_>> {
-        self.0.iter().filter_map(|(_, der)| parse(der).ok()).collect()
+        self.certificates.iter().filter_map(|der| parse(der).ok()).collect()
     }
 
     /// Checks that neither a trust anchor nor one of its issuers in the trust store is revoked. Java skips this, but
@@ -156,14 +139,14 @@ impl Anchors {
     ) -> Result<(), CertificateError> {
         let mut certificate = anchor.clone();
         for _ in 0..CHAIN_MAX {
-            if is_self_issued(&certificate) {
+            let name = name::canonical(certificate.issuer());
+            if name == name::canonical(certificate.subject()) {
                 break;
             }
-            let name = name::canonical(certificate.issuer());
-            let named = self.0.iter().filter(|(subject, _)| *subject == name);
+            let named = self.anchors.iter().zip(&self.certificates).filter(|(anchor, _)| *anchor.subject == name);
             let issuer = named
                 .filter_map(|(_, der)| parse(der).ok())
-                .find(|issuer| check_signature(&certificate, issuer).is_ok());
+                .find(|issuer| check_signature(&certificate, issuer.public_key()).is_ok());
             revocation.check_trusted(&certificate, issuer.as_ref())?;
             let Some(issuer) = issuer else { break };
             certificate = issuer;
@@ -200,99 +183,40 @@ impl Anchors {
         }
         PublicKey::of(leaf.public_key()).map_err(|what| rejected(&leaf, &format!("has a key that uses {what}")))?;
         // A pinned certificate is a trust anchor: it needs no path, and neither its dates nor its usage are checked.
-        if self.0.iter().any(|(_, anchor)| anchor.as_ref() == leaf_der) {
+        if self.certificates.iter().any(|anchor| anchor.as_ref() == leaf_der) {
             return revocation.map_or(Ok(()), |revocation| self.check_not_revoked(&leaf, revocation));
         }
-        let others: Vec<_> = others.iter().map(|der| parse(der)).collect::<Result<_, _>>()?;
-        let mut search = Search { anchors: self, others: &others, now, revocation, signatures: 0, failure: None };
-        if !search.complete(&mut vec![&leaf]) {
-            return Err(search.failure.unwrap_or(CertificateError::UnknownIssuer));
-        }
-        check_usage(&leaf, role).map_err(|predicate| rejected(&leaf, &predicate))
+        let chain: Vec<_> =
+            [Ok(leaf)].into_iter().chain(others.iter().map(|der| parse(der))).collect::<Result<_, _>>()?;
+        library::find_path(&chain, &self.anchors, now, check_signature, |path, anchor| {
+            let anchor = parse(&self.certificates[anchor])?;
+            check_anchor(&anchor)?;
+            check_key_id(path[path.len() - 1], &anchor)?;
+            path.iter().try_for_each(|certificate| check_restrictions(certificate))?;
+            path[1..].iter().try_for_each(|issuer| check_issuer(issuer))?;
+            let Some(revocation) = revocation else { return Ok(()) };
+            // From the anchor down, so that a revoked CA is named as the cause.
+            self.check_not_revoked(&anchor, revocation)?;
+            let issuer = |at: usize| path.get(at + 1).copied().unwrap_or(&anchor);
+            (0..path.len()).rev().try_for_each(|at| revocation.check_issued(path[at], issuer(at), now))
+        })?;
+        check_usage(&chain[0], role).map_err(|predicate| rejected(&chain[0], &predicate))
     }
 }
 
-/// A depth-first search for a valid path from a leaf to a trust anchor.
-struct Search<'a> {
-    anchors: &'a Anchors,
-    others: &'a [X509Certificate<'a>],
-    now: UnixTime,
-    revocation: Option<&'a dyn RevocationCheck>,
-    /// The number of signatures verified so far.
-    signatures: usize,
-    /// The most informative reason so far why a path is invalid.
-    failure: Option<CertificateError>,
-}
-
-impl<'a> Search<'a> {
-    /// Whether `path`, which starts with the leaf, can be extended to a valid one.
-    fn complete(&mut self, path: &mut Vec<&'a X509Certificate<'a>>) -> bool {
-        let last = path[path.len() - 1];
-        let issuer = name::canonical(last.issuer());
-        let (anchors, others) = (self.anchors, self.others);
-        for (_, der) in anchors.0.iter().filter(|(subject, _)| *subject == issuer) {
-            let Ok(anchor) = parse(der) else { continue };
-            if self.is_signed(last, &anchor) {
-                let checked = check_anchor(&anchor).and_then(|()| check_key_id(last, &anchor));
-                let checked = checked.and_then(|()| check_path(path, self.now));
-                match checked.and_then(|()| self.check_revocation(path, &anchor)) {
-                    Ok(()) => return true,
-                    Err(error) => self.failure = Some(error),
-                }
-            }
-        }
-        for next in others.iter().filter(|next| name::canonical(next.subject()) == issuer) {
-            let in_path =
-                |c: &&X509Certificate<'_>| c.subject() == next.subject() && c.public_key() == next.public_key();
-            if !path.iter().any(in_path) && self.is_signed(last, next) {
-                path.push(next);
-                if self.complete(path) {
-                    return true;
-                }
-                path.pop();
-            }
-        }
-        false
-    }
-
-    /// Checks every certificate of a valid path, from the anchor down, so that a revoked CA is named as the cause.
-    fn check_revocation(
-        &self,
-        path: &[&X509Certificate<'_>],
-        anchor: &X509Certificate<'_>,
-    ) -> Result<(), CertificateError> {
-        let Some(revocation) = self.revocation else { return Ok(()) };
-        self.anchors.check_not_revoked(anchor, revocation)?;
-        (0..path.len()).rev().try_for_each(|at| match path.get(at + 1) {
-            Some(issuer) => revocation.check_issued(path[at], issuer, self.now),
-            None => revocation.check_issued(path[at], anchor, self.now),
-        })
-    }
-
-    fn is_signed(&mut self, certificate: &X509Certificate<'_>, issuer: &X509Certificate<'_>) -> bool {
-        self.signatures += 1;
-        let checked = if self.signatures > SIGNATURES_MAX {
-            Err(other(format!("no path to a trusted certificate was found within {SIGNATURES_MAX} signatures")))
-        } else {
-            check_signature(certificate, issuer)
-        };
-        checked.map_err(|error| self.failure.get_or_insert(error)).is_ok()
-    }
-}
-
-/// Checks that the key of `issuer` signed `certificate`.
+/// Checks that `key`, which is that of an issuer with the right name, signed `certificate`.
 pub(super) fn check_signature(
     certificate: &X509Certificate<'_>,
-    issuer: &X509Certificate<'_>,
+    key: &SubjectPublicKeyInfo<'_>,
 ) -> Result<(), CertificateError> {
     let algorithm = Algorithm::of(&certificate.signature)
         .map_err(|what| rejected(certificate, &format!("is signed with {what}")))?;
     let key =
-        PublicKey::of(issuer.public_key()).map_err(|what| rejected(issuer, &format!("has a key that uses {what}")))?;
+        PublicKey::of(key).map_err(|what| rejected(certificate, &format!("is signed by a key that uses {what}")))?;
     if key.verifies(algorithm, certificate.tbs_certificate.as_ref(), &certificate.signature_value.data) {
         return Ok(());
     }
-    let issuer = name::text(issuer.subject());
+    let issuer = name::text(certificate.issuer());
     Err(rejected(certificate, &format!("was not signed by the key of {issuer:?}; another CA may have the same name")))
 }
 
@@ -323,41 +247,6 @@ fn check_issuer(issuer: &X509Certificate<'_>) -> Result<(), CertificateError> {
     Ok(())
 }
 
-/// Checks a path whose signatures are valid. It starts with the leaf and excludes the trust anchor.
-pub(super) fn check_path(path: &[&X509Certificate<'_>], now: UnixTime) -> Result<(), CertificateError> {
-    for (index, certificate) in path.iter().enumerate() {
-        check_extensions(certificate)?;
-        let dates = check_dates(certificate, now);
-        if index == 0 {
-            dates?;
-            continue;
-        }
-        dates.map_err(|error| rejected(certificate, &format!("of an intermediate CA is not valid now: {error}")))?;
-        check_issuer(certificate)?;
-        let below = &path[..index];
-        let intermediates = below[1..].iter().filter(|c| !is_self_issued(c)).count();
-        if let Some(limit) = extension!(certificate, BasicConstraints).and_then(|c| c.path_len_constraint)
-            && intermediates > limit as usize
-        {
-            let what = format!("has a path length constraint of {limit}, but {intermediates} more CAs follow it");
-            return Err(rejected(certificate, &what));
-        }
-        if let Some(constraints) = extension!(certificate, NameConstraints) {
-            for subject in below[..1].iter().chain(below[1..].iter().filter(|c| !is_self_issued(c))) {
-                names::check(subject, constraints).map_err(|name| {
-                    let issuer = name::text(certificate.subject());
-                    rejected(subject, &format!("violates the name constraints of {issuer:?} with {name}"))
-                })?;
-            }
-        }
-    }
-    policies::check(path)
-}
-
-fn is_self_issued(certificate: &X509Certificate<'_>) -> bool {
-    name::canonical(certificate.subject()) == name::canonical(certificate.issuer())
-}
-
 /// Checks that a certificate is within its validity period.
 pub(super) fn check_dates(certificate: &X509Certificate<'_>, time: UnixTime) -> Result<(), CertificateError> {
     let unix = |seconds: i64| UnixTime::since_unix_epoch(Duration::from_secs(u64::try_from(seconds).unwrap_or(0)));
@@ -372,31 +261,10 @@ pub(super) fn check_dates(certificate: &X509Certificate<'_>, time: UnixTime) -> 
     }
 }
 
-fn check_extensions(certificate: &X509Certificate<'_>) -> Result<(), CertificateError> {
-    for extension in certificate.extensions() {
-        let oid = extension.oid.to_id_string();
-        let restricts = RESTRICTIONS.contains(&&*oid);
-        if extension.critical && !restricts && !DESCRIPTIONS.contains(&&*oid) {
-            return Err(rejected(certificate, &format!("has the unsupported critical extension {oid}")));
-        }
-        if (extension.critical || restricts) && !is_well_formed(extension) {
-            return Err(rejected(certificate, &format!("has the malformed extension {oid}")));
-        }
-    }
-    Ok(())
-}
-
-/// Whether the parser has understood all of an extension. It silently drops bytes after the value, and name constraints
-/// that it cannot read.
-fn is_well_formed(extension: &X509Extension<'_>) -> bool {
-    let Some(value) = Value::read(extension.value).filter(|value| value.encoded == extension.value) else {
-        return false;
-    };
-    match extension.parsed_extension() {
-        ParsedExtension::ParseError { .. } => false,
-        ParsedExtension::NameConstraints(constraints) => names::is_well_formed(value, constraints),
-        _ => true,
-    }
+fn check_restrictions(certificate: &X509Certificate<'_>) -> Result<(), CertificateError> {
+    let unreadable = certificate.extensions().iter().filter(|extension| extension.parsed_extension().error().is_some());
+    let oid = unreadable.map(|extension| extension.oid.to_id_string()).find(|oid| RESTRICTIONS.contains(&&**oid));
+    oid.map_or(Ok(()), |oid| Err(rejected(certificate, &format!("has the malformed extension {oid}"))))
 }
 
 /// Checks that a leaf certificate may be used in this role. The error continues a sentence that names the certificate.
@@ -436,7 +304,7 @@ pub(super) fn chain_of(
         for (der, other) in &named {
             // Signatures are checked only to distinguish CAs with the same name, because the peer may support
             // algorithms that this server does not.
-            let is_issuer = || named.len() == 1 || check_signature(&certificate, other).is_ok();
+            let is_issuer = || named.len() == 1 || check_signature(&certificate, other.public_key()).is_ok();
             if chain.len() < CHAIN_MAX && !chain.contains(der) && is_issuer() {
                 chain.push((*der).clone());
             }
