@@ -19,7 +19,7 @@ use quorate_support::output::print_line;
 use quorate_support::text;
 use rcgen::KeyPair;
 
-use self::authority::{Authority, Holder, read_key};
+use self::authority::{Authority, Holder, new_key, read_key};
 use crate::args::{Init, InitCommand};
 use crate::profile::{self, CA, CERTIFICATE, KEY, LOGIN, SERVERS};
 
@@ -187,7 +187,7 @@ impl<'a> Site<'a> {
 
     /// Writes the directory of a server or client: a new key, its certificate, the servers' CA, and `files`.
     fn add(&mut self, holder: Holder, name: &str, files: &[(&str, &str)]) -> Result<()> {
-        let (dir, key) = (self.dir(holder, name), KeyPair::generate()?);
+        let (dir, key) = (self.dir(holder, name), new_key()?);
         let (certificate, key) = (self.issue(holder, name, &key)?, key.serialize_pem());
         create(&dir, &[&[(KEY, &*key), (CERTIFICATE, &certificate), (CA, &self.servers.certificate)], files].concat())?;
         self.written.push(dir);

@@ -170,7 +170,7 @@ def test_secure_from_one_value(site):
     assert before == [secret(name) for name in ("ca", "server", "client-app")]
     for command in ("members", "top --once", "cli get /app", "may-stop --config /conf/zoo.cfg --wait 30"):
         site.quorate(3, command)
-    site.until("a backup", lambda: site.backup and site.backup.execute("quorate backup verify /backup/quorate".split())[0] == 0)
+    site.await_backup()
     client.delete("/app")
     site.follow(blocks("kubernetes-recovery.md", "Restore online")[0].replace("14:01", f"{stat.czxid:#x}"))
     client.sync("/app")

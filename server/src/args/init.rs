@@ -19,6 +19,7 @@ Exit codes: 0 success; 1 a file cannot be read or written; 2 usage error, or the
 /// The arguments of `quorate init`.
 #[derive(Debug, Args)]
 #[command(subcommand_negates_reqs = true)]
+#[command(override_usage = "quorate init [OPTIONS] <HOST>[,<HOST>...]\n       quorate init [OPTIONS] <COMMAND>")]
 pub struct Init {
     /// Names or IP addresses by which the servers and their clients reach each server, separated by commas
     #[arg(value_name = "HOSTS", required = true)]

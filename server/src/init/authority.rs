@@ -57,7 +57,7 @@ impl Authority {
     pub(super) fn create(root: &Path, holder: Holder) -> Result<()> {
         // A client may trust several ensembles, and finds a CA by its name.
         let name = format!("Quorate {} {:08x}", holder.plural(), u32::from_be_bytes(random()?));
-        let (key, mut parameters) = (KeyPair::generate()?, parameters(&name, Vec::new(), CA_DAYS)?);
+        let (key, mut parameters) = (new_key()?, parameters(&name, Vec::new(), CA_DAYS)?);
         parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let files = [("ca.key", &*key.serialize_pem()), ("ca.pem", &parameters.self_signed(&key)?.pem())];
@@ -91,6 +91,11 @@ impl Authority {
         parameters.extended_key_usages = purposes;
         Ok(parameters.signed_by(key, &self.issuer)?.pem())
     }
+}
+
+/// Generates a P-256 key. The library's default, P-384, makes each handshake several times as costly.
+pub(super) fn new_key() -> Result<KeyPair> {
+    Ok(KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?)
 }
 
 pub(super) fn read_key(file: &Path) -> Result<KeyPair> {

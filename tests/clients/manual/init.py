@@ -93,7 +93,8 @@ class Operator:
         *files, target = (word for word in arguments if word != "-p")
         host, directory = target.removeprefix("root@").split(":/etc/")
         for file in files:
-            (shutil.copy if "-p" in arguments else shutil.copyfile)(file, self.machines[host].etc / directory / Path(file).name)
+            copy = shutil.copy if "-p" in arguments else shutil.copyfile
+            copy(file, self.machines[host].etc / directory / Path(file).name)
         return 0
 
     def tls(self, client: Path | None) -> ssl.SSLContext:
@@ -109,8 +110,9 @@ class Operator:
         return json.load(urllib.request.build_opener(urllib.request.ProxyHandler({}), opener).open(request))
 
     def response(self, port: int, client: Path | None, request: bytes) -> bytes:
+        raw = socket.create_connection(("zk1", port), PATIENCE_S)
         try:
-            with self.tls(client).wrap_socket(socket.create_connection(("zk1", port), 5), server_hostname="zk1") as link:
+            with self.tls(client).wrap_socket(raw, server_hostname="zk1") as link:
                 link.sendall(request)
                 return link.recv(100)
         except (ssl.SSLError, ConnectionError) as error:
@@ -168,7 +170,9 @@ def init(context: Context) -> None:
 
     follow(add + start.replace("zk1 zk2 zk3", "zk4 zk5") + resize + verify)
     status = subprocess.run([operator.program, "status", "--json"], capture_output=True, check=True).stdout
-    equal(sorted(member["role"] for member in json.loads(status)["members"]), ["follower"] * 4 + ["leader"], "the roles")
+    roles = sorted(member["role"] for member in json.loads(status)["members"])
+    equal(roles, ["follower"] * 4 + ["leader"], "the roles")
+    follow("quorate status | grep '5/5 voters in sync'")
 
     follow(renew.replace("zk1 zk2 zk3", " ".join(machines)))
     for host in machines:
@@ -177,7 +181,9 @@ def init(context: Context) -> None:
             until(f"{host}:{port} to renew", lambda at=(host, port), new=renewed: operator.presented(*at) == new)
     for host in ("zk3", "zk2"):
         machines[host].restart()
-    follow(verify)
+    machines["zk4"].kill9()
+    equal(machines["zk4"].execute("find", "/var/lib/quorate", "-mindepth", "1", "-delete"), 0, "the loss of a disk")
+    follow(f"ssh root@zk4 systemctl restart quorate\n{verify}")
 
     prepare, revoke, settings = blocks("security.md", "Revoking certificates")
     follow(f"cd ensemble/ca/clients\n{prepare}{revoke.replace('alice.crt', f'{app}/tls.crt')}")

@@ -150,6 +150,16 @@ fn name_constraints_apply_to_every_name_that_can_match_a_host() {
 }
 
 #[test]
+fn the_search_among_certificates_that_name_each_other_ends_early() {
+    let mut ca = CertificateParams::default();
+    ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let chain: Vec<_> = (0..7).map(|_| ca.self_signed(&KeyPair::generate().unwrap()).unwrap().der().clone()).collect();
+    let keys = load(PortGroup::Clients, "keys/server.pem", "trust/all.pem").unwrap();
+    let found = keys.client_subject(&chain, ([127, 0, 0, 1], 1).into());
+    assert!(found.as_ref().is_err_and(|why| why.contains("MaximumPathBuildCallsExceeded")), "{found:?}");
+}
+
+#[test]
 fn a_change_to_any_signed_byte_of_a_chain_is_rejected() {
     let keys = load(PortGroup::Clients, "keys/server.pem", "trust/all.pem").unwrap();
     let accepts = |chain: &[Vec<u8>]| {

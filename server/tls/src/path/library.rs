@@ -25,6 +25,9 @@ use crate::name::{self, Canonical};
 
 type Checked = Result<(), CertificateError>;
 
+/// The most certificates that one search visits. With the library's own limit of 200,000, a peer whose certificates name
+/// each other could keep a thread busy for seconds.
+const VISITS_MAX: usize = 100;
 /// The algorithm of every key and signature in stand-ins. Only [`Signatures`] implements it.
 const ALGORITHM: &[u8] = &[NULL, 0];
 const VERSION_3: &[u8] = &[CONTEXT_0, 3, INTEGER, 1, 2];
@@ -66,8 +69,16 @@ pub(crate) fn find_path(
         })
     };
     let found = EndEntityCert::try_from(&stand_ins[0]).and_then(|leaf| {
-        leaf.verify_for_usage(&[&signatures], anchors, &stand_ins[1..], now, AnyPurpose, None, Some(&verify_path))
-            .map(drop)
+        leaf.verify_for_usage(
+            &[&signatures],
+            anchors,
+            &stand_ins[1..],
+            now,
+            Visits::default(),
+            None,
+            Some(&verify_path),
+        )
+        .map(drop)
     });
     found.map_err(|error| {
         let forgery = signatures.failure.into_inner().unwrap_or_else(PoisonError::into_inner);
@@ -243,11 +254,16 @@ impl SignatureVerificationAlgorithm for Signatures<'_> {
     }
 }
 
-/// The library would apply a purpose to the CAs too, which Java does not. That of the leaf is checked with its usage.
-struct AnyPurpose;
+/// Is asked about the purposes of each certificate that a search visits, and accepts all: the library would apply one to
+/// the CAs too, which Java does not. That of the leaf is checked with its usage.
+#[derive(Default)]
+struct Visits(Cell<usize>);
 
-impl ExtendedKeyUsageValidator for AnyPurpose {
+impl ExtendedKeyUsageValidator for Visits {
     fn validate(&self, mut purposes: KeyPurposeIdIter<'_, '_>) -> Result<(), Error> {
+        if self.0.replace(self.0.get() + 1) >= VISITS_MAX {
+            return Err(Error::MaximumPathBuildCallsExceeded);
+        }
         purposes.try_for_each(|purpose| purpose.map(drop))
     }
 }
