@@ -10,7 +10,7 @@ use crate::ids::Zxid;
 
 /// The last zxid of each of the three newest epochs in a log, newest first. Unused places are zero.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub(super) struct EpochEnds(pub(super) [Zxid; 3]);
+pub struct EpochEnds(pub [Zxid; 3]);
 
 impl EpochEnds {
     /// Returns the ends of the same log, once it has grown or been truncated to `last`.

@@ -14,7 +14,6 @@ use serde::{Deserialize, Serialize};
 use crate::disk::Disk;
 use crate::disk::files::{data, name, side};
 use crate::disk::io::{Io, Task, TaskOutcome};
-use crate::disk::resolution;
 use crate::disk::state::StateRecord;
 use crate::event::{Dir, DiskOp, FileName, Outbox};
 use crate::ids::Epoch;
@@ -35,17 +34,23 @@ pub(super) fn write_small(file: &FileName, bytes: Vec<u8>) -> Vec<DiskOp> {
     vec![DiskOp::Create(file.clone()), write, DiskOp::Fsync(file.clone())]
 }
 
-/// Returns the two steps that atomically replace the state record.
-pub(super) fn write_state(state: &StateRecord) -> [Vec<DiskOp>; 2] {
-    let (tmp, file) = (side(name::STATE_TMP), side(name::STATE));
-    [write_small(&tmp, state.encode()), vec![DiskOp::Rename(tmp, file), DiskOp::FsyncDir(Dir::Side)]]
+/// Returns the two steps that atomically replace a small file, by way of the name `tmp`.
+pub(super) fn replace(tmp: &str, file: FileName, bytes: Vec<u8>) -> [Vec<DiskOp>; 2] {
+    let (dir, tmp) = (file.dir, FileName::new(file.dir, tmp));
+    [write_small(&tmp, bytes), vec![DiskOp::Rename(tmp, file), DiskOp::FsyncDir(dir)]]
 }
 
-/// Returns the two steps that atomically replace one of ZooKeeper's epoch files.
+/// Returns the step that removes a file in `quorate/`.
+pub(super) fn remove(file: &str) -> Vec<DiskOp> {
+    vec![DiskOp::Unlink(side(file)), DiskOp::FsyncDir(Dir::Side)]
+}
+
+pub(super) fn write_state(state: &StateRecord) -> [Vec<DiskOp>; 2] {
+    replace(name::STATE_TMP, side(name::STATE), state.encode())
+}
+
 pub(super) fn write_epoch(tmp: &str, file: &str, epoch: Epoch) -> [Vec<DiskOp>; 2] {
-    let (tmp, file) = (data(tmp), data(file));
-    let write = write_small(&tmp, epoch.to_string().into_bytes());
-    [write, vec![DiskOp::Rename(tmp, file), DiskOp::FsyncDir(Dir::Data)]]
+    replace(tmp, data(file), epoch.to_string().into_bytes())
 }
 
 /// Parses an epoch file as ZooKeeper does: the first line is a decimal number. The epoch must fit in 31 bits.
@@ -79,7 +84,7 @@ impl Disk {
         task = task.step(write).step(rename_state).step(rename_java);
         if matches!(done, TaskOutcome::Current(_)) && self.resolution.take().is_some() {
             // The awaited history is durable by now.
-            task = task.step(resolution::remove());
+            task = task.step(remove(name::RESOLUTION));
         }
         self.tasks.push(task, io);
     }

@@ -4,15 +4,13 @@ use bytes::Bytes;
 
 use super::files::{LogFile, SnapFile};
 use super::scan::{LogScan, ScanParams};
-use super::{Mark, StoredState};
+use super::{Mark, StateRecord};
 use crate::ids::Zxid;
 use crate::mutant::Mutants;
 
+pub use super::SEARCH_PAYLOAD_MAX;
 pub use super::files::{LogPosition, RENAMED, renamed_log, renamed_snapshot};
 pub use super::scan::{Tear, Verdict};
-
-/// The default for the largest record payload, in bytes, that a server searches for after a corrupt record.
-pub const SEARCH_PAYLOAD_MAX: usize = super::SEARCH_PAYLOAD_MAX;
 
 /// Returns the zxid in a log file's name, which is that of its first record, or `None` if `name` is not a log file
 /// name.
@@ -40,8 +38,8 @@ impl LogCheck {
     /// Creates a check that skips records up to `base` and requires the next record to follow `base` directly.
     /// The log must also cover the `unreadable` snapshots, and what the `mark` and the `state` show to be durable.
     #[must_use]
-    pub fn new(base: Zxid, unreadable: &[Zxid], mark: Option<Mark>, state: StoredState) -> Self {
-        let (ends, unread, mutants) = (state.0.ends, unreadable.to_vec(), Mutants::default());
+    pub fn new(base: Zxid, unreadable: &[Zxid], mark: Option<Mark>, state: StateRecord) -> Self {
+        let (ends, unread, mutants) = (state.ends, unreadable.to_vec(), Mutants::default());
         let scan = LogScan::new(ScanParams { base, mark, ends, unread, max: SEARCH_PAYLOAD_MAX, mutants });
         Self { scan, files: 0, needed: unreadable.iter().copied().fold(base, Zxid::max) }
     }

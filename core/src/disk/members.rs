@@ -3,7 +3,6 @@
 //! A server with `--join` stores every active configuration here, because it has no server lines. With
 //! it goes the identity of the ensemble, which is then known before the history has any transaction.
 
-use alloc::vec;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -11,12 +10,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::Ensemble;
 use crate::disk::Disk;
-use crate::disk::epochs::write_small;
+use crate::disk::epochs::{remove, replace};
 use crate::disk::files::{name, side};
 use crate::disk::frame::{frame_versioned, unframe_versioned};
 use crate::disk::io::{Io, Job, Task, TaskOutcome};
 use crate::disk::recover::{Recovery, SmallFile, small};
-use crate::event::{Dir, DiskOp, Lane, Outbox};
+use crate::event::{DiskOp, Lane, Outbox};
 use crate::jute::Put as _;
 use crate::lineage::{Identity, put_identity, read_identity};
 
@@ -75,8 +74,7 @@ pub fn with_forced_members(file: &[u8], members: &Ensemble) -> Vec<u8> {
 
 /// Returns the two steps that atomically replace the file.
 pub(super) fn write(members: &UnloggedMembers) -> [Vec<DiskOp>; 2] {
-    let (tmp, file) = (side(name::MEMBERS_TMP), side(name::MEMBERS));
-    [write_small(&tmp, members.encode()), vec![DiskOp::Rename(tmp, file), DiskOp::FsyncDir(Dir::Side)]]
+    replace(name::MEMBERS_TMP, side(name::MEMBERS), members.encode())
 }
 
 impl Disk {
@@ -93,7 +91,7 @@ impl Disk {
         let task = Task::new(TaskOutcome::Health);
         let task = match &members {
             Some(members) => task.steps(write(members)),
-            None => task.step(vec![DiskOp::Unlink(side(name::MEMBERS)), DiskOp::FsyncDir(Dir::Side)]),
+            None => task.step(remove(name::MEMBERS)),
         };
         self.members = members;
         self.tasks.push(task, &mut Io { out, jobs: &mut self.jobs });

@@ -64,11 +64,12 @@ use io::{Ctx, Io, Job, LogJob, Task, TaskOutcome};
 pub use lineage::lineage_of_restored;
 pub(crate) use members::UnloggedMembers;
 pub use members::{MEMBERS_FILE, stored_members, with_forced_members};
-pub use offline::{StoredState, stored_ensemble, stored_lineage};
+pub use offline::{stored_ensemble, stored_lineage};
 pub(crate) use preserve::KeptBecause;
 pub use preserve::{KEPT_DIR, purgeable_since};
 pub use resolution::resolution_file;
 pub use scrub::FileStatus;
+pub use state::StateRecord;
 pub use watermark::Mark;
 
 /// Receives the snapshot and the log records that recovery reads.
@@ -222,7 +223,7 @@ pub enum DiskEvent {
 
 /// The largest record payload, in bytes, that recovery searches for after a corrupt record, unless the request size
 /// limit is higher. The limit only bounds the memory that garbage in the log can consume.
-const SEARCH_PAYLOAD_MAX: usize = 16 << 20;
+pub const SEARCH_PAYLOAD_MAX: usize = 16 << 20;
 
 /// Says what a standalone server with this damage waits for.
 #[must_use]
@@ -259,7 +260,7 @@ pub struct Disk {
     /// The latest wall-clock time, in ms. It is used to reserve session ids and to name sets of kept files.
     wall: Millis,
     /// The state record (`quorate/state`), including changes that are not durable yet.
-    state: state::StateRecord,
+    state: StateRecord,
     /// The epochs that are known to be durable.
     epochs: epochs::Epochs,
     /// The epoch in the last intent file, from when its write was queued.
@@ -335,7 +336,7 @@ impl Disk {
             now: 0,
             speed: speed::Speed::default(),
             wall: 0,
-            state: state::StateRecord::default(),
+            state: StateRecord::default(),
             epochs: epochs::Epochs::default(),
             intent: 0,
             health: Health::Intact,

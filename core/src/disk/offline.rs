@@ -11,79 +11,39 @@ use crate::event::DiskOp;
 use crate::ids::{Epoch, Zxid};
 use crate::lineage::{EnsembleId, Lineage};
 
-/// The contents of `quorate/state`. The default stands for a missing or unreadable file.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct StoredState(pub(super) StateRecord);
-
-impl StoredState {
-    /// Decodes the file, unless it is corrupt.
-    #[must_use]
-    pub fn decode(file: &[u8]) -> Option<Self> {
-        StateRecord::decode(file).map(Self)
-    }
-
-    /// Returns whether the file is intact, but was written by a later version.
-    #[must_use]
-    pub fn is_newer(file: &[u8]) -> bool {
-        StateRecord::is_newer(file)
-    }
-
-    /// Encodes the file.
-    #[must_use]
-    pub fn encode(&self) -> Vec<u8> {
-        self.0.encode()
-    }
-
+impl StateRecord {
     /// Returns whether the server has found damage, and has not synced with a leader since.
     #[must_use]
     pub fn is_damaged(&self) -> bool {
-        self.0.trust == Trust::Damaged
-    }
-
-    /// Returns whether the history starts at zxid 0 and has no snapshot yet.
-    #[must_use]
-    pub const fn is_fresh(&self) -> bool {
-        self.0.fresh
-    }
-
-    /// Returns the zxid before which the log no longer exists.
-    #[must_use]
-    pub const fn log_start(&self) -> Zxid {
-        self.0.behind
-    }
-
-    /// Returns a zxid in each of the newest epochs, up to which the log was durable. Unused places are zero.
-    #[must_use]
-    pub const fn epoch_ends(&self) -> [Zxid; 3] {
-        self.0.ends.0
+        self.trust == Trust::Damaged
     }
 
     /// Returns this state with both epochs raised to at least these values.
     #[must_use]
     pub fn with_epochs(self, accepted: Epoch, current: Epoch) -> Self {
-        let current = self.0.current.max(current);
-        Self(StateRecord { accepted: self.0.accepted.max(accepted).max(current), current, ..self.0 })
+        let current = self.current.max(current);
+        Self { accepted: self.accepted.max(accepted).max(current), current, ..self }
     }
 
     /// Returns this state for a server that counts towards no quorum.
     #[must_use]
     pub const fn damaged(self) -> Self {
-        Self(StateRecord { trust: Trust::Damaged, ..self.0 })
+        Self { trust: Trust::Damaged, ..self }
     }
 
     /// Returns this state for a server that trusts its history.
     #[must_use]
     pub const fn trusted(self) -> Self {
-        Self(StateRecord { trust: Trust::Trusted, ..self.0 })
+        Self { trust: Trust::Trusted, ..self }
     }
 
     /// Returns this state for a doubtful history that another program wrote, and that starts with a snapshot at `base`.
     #[must_use]
     pub const fn rewritten(self, base: Zxid) -> Self {
         // A new reservation shows that `quorate/lineage-provenance` was not written for this history.
-        let ids = self.0.ids.saturating_add(1);
+        let ids = self.ids.saturating_add(1);
         let ends = EpochEnds([Zxid::ZERO; 3]);
-        Self(StateRecord { trust: Trust::Doubtful, fresh: false, install: None, ends, behind: base, ids, ..self.0 })
+        Self { trust: Trust::Doubtful, fresh: false, install: None, ends, behind: base, ids, ..self }
     }
 }
 

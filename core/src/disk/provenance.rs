@@ -169,10 +169,8 @@ impl Disk {
                 lineage.shares_epoch(stored.anchor) || (has_same_znode && !lineage.rules_out(stored.anchor));
             last > Zxid::ZERO && (file.is_current || (continues && !file.is_restored))
         };
-        // An ensemble has a key before it has a transaction.
-        let is_unused = last <= Zxid::ZERO && file.is_current;
-        let with_key = file.stored.as_ref().filter(|stored| is_unused || is_same_ensemble(stored));
-        let passwords = with_key.map(|stored| stored.passwords).unwrap_or_default();
+        // The key is only a secret, so it suits any history.
+        let passwords = file.stored.as_ref().map(|stored| stored.passwords).unwrap_or_default();
         let stored = file.stored.take().filter(is_same_ensemble);
         let is_trusted = file.is_current && stored.is_some();
         file.passwords = if file.is_current { passwords } else { passwords.in_stage(PasswordStage::Unknown) };

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::disk::epoch_ends::EpochEnds;
-use crate::disk::epochs::{write_epoch, write_small, write_state};
+use crate::disk::epochs::{remove, replace, write_epoch, write_state};
 use crate::disk::files::{LogPosition, data, name, renamed_snapshot, side};
 use crate::disk::frame::{frame_versioned, unframe_versioned};
 use crate::disk::io::{Io, Task, TaskOutcome};
@@ -73,12 +73,7 @@ pub fn resolution_file(resolution: Resolution) -> (&'static str, Vec<u8>) {
 }
 
 pub(super) fn write(stored: Stored) -> [Vec<DiskOp>; 2] {
-    let (tmp, file) = (side(name::RESOLUTION_TMP), side(name::RESOLUTION));
-    [write_small(&tmp, encode(stored)), vec![DiskOp::Rename(tmp, file), DiskOp::FsyncDir(Dir::Side)]]
-}
-
-pub(super) fn remove() -> Vec<DiskOp> {
-    vec![DiskOp::Unlink(side(name::RESOLUTION)), DiskOp::FsyncDir(Dir::Side)]
+    replace(name::RESOLUTION_TMP, side(name::RESOLUTION), encode(stored))
 }
 
 impl Disk {
@@ -195,7 +190,7 @@ impl Disk {
         state.current = r.current.unwrap_or_default().max(last.epoch());
         state.accepted = (state.accepted.max(state.current) + RESOLVED_EPOCH_GAP).min(i32::MAX.into());
         steps.extend(self.write_epochs());
-        steps.push(remove());
+        steps.push(remove(name::RESOLUTION));
         self.kept_until = Some(Millis::MAX);
         self.carry_out(steps, io);
     }

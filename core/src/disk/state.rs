@@ -38,18 +38,18 @@ pub(super) struct Install {
 
 /// The contents of `quorate/state`. ZooKeeper's epoch files take precedence if they show that ZooKeeper has run since.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub(super) struct StateRecord {
+pub struct StateRecord {
     pub(super) accepted: Epoch,
     pub(super) current: Epoch,
     pub(super) trust: Trust,
     /// Whether the history starts at zxid 0 and no snapshot has been written yet, so that the log alone is complete.
-    pub(super) fresh: bool,
+    pub fresh: bool,
     pub(super) install: Option<Install>,
     /// How far the log was durable when `current` was written. It is lowered before those records are truncated.
-    pub(super) ends: EpochEnds,
+    pub ends: EpochEnds,
     /// The zxid before which the log was purged or replaced by a snapshot. Recovery needs a snapshot at or after it. An
     /// older snapshot leaves a gap, which the zxids do not reveal if a new epoch follows.
-    pub(super) behind: Zxid,
+    pub behind: Zxid,
     /// An upper bound, in ms, on the timestamp in any session id that this server has issued.
     pub(super) ids: Millis,
 }
@@ -66,7 +66,9 @@ impl StateRecord {
         !self.fresh || self.current > 0 || self.behind > Zxid::ZERO
     }
 
-    pub(super) fn encode(&self) -> Vec<u8> {
+    /// Encodes the file.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
         frame_versioned(MAGIC, VERSION, |out| {
             out.put_i64(self.accepted);
             out.put_i64(self.current);
@@ -86,12 +88,14 @@ impl StateRecord {
     }
 
     /// Returns whether `bytes` is an intact record in a newer format version.
-    pub(super) fn is_newer(bytes: &[u8]) -> bool {
+    #[must_use]
+    pub fn is_newer(bytes: &[u8]) -> bool {
         unframe(MAGIC, bytes).is_some_and(|mut r| r.i32().is_ok_and(|version| version > VERSION))
     }
 
     /// Decodes a record. Returns `None` if it is truncated, corrupt or of an unknown version.
-    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
+    #[must_use]
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
         let mut r = unframe(MAGIC, bytes)?;
         let version = r.i32().ok()?;
         if !(1..=VERSION).contains(&version) {

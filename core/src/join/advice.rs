@@ -123,7 +123,7 @@ impl fmt::Display for Advice {
             }
             Self::Foreigners(sids) => write!(
                 f,
-                "the data of {} belongs to another ensemble, unless a name in --join leads to the wrong machine. {CHOOSE}",
+                "the data of {} belongs to another ensemble, unless a name leads to the wrong machine. {CHOOSE}",
                 servers(sids)
             ),
             Self::Outsider(sid) => write!(

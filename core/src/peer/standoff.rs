@@ -6,7 +6,7 @@ mod invariants;
 
 use alloc::collections::BTreeMap;
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
@@ -16,7 +16,7 @@ use crate::election::{Election, REPAIR_ADVICE};
 use crate::event::{Event, Health, Outbox, Resolution};
 use crate::failover::Fallback;
 use crate::ids::{Epoch, Millis, Now, Sid};
-use crate::join::servers;
+use crate::join::Advice;
 use crate::lineage::{Claim, EnsembleId, Evidence, Identity, Lineage};
 use crate::peer::backoff::{Backoff, Delay};
 use crate::peer::{Peer, Replica, Shutdown, State};
@@ -266,13 +266,7 @@ impl Peer {
     fn foreign_obstacle(&self, now: Now) -> Option<String> {
         let foreigners = self.foreigners().into_iter().filter(|(_, has_leader)| *has_leader && self.is_stalled(now));
         let sids: Vec<Sid> = foreigners.map(|(sid, _)| sid).collect();
-        (!sids.is_empty()).then(|| {
-            format!(
-                "another ensemble answers at the address of {}. No files were changed. If a name leads to the wrong \
-                 machine, correct it. Otherwise run `quorate members resolve` to compare the histories and choose one",
-                servers(&sids)
-            )
-        })
+        (!sids.is_empty()).then(|| Advice::Foreigners(sids).to_string())
     }
 
     /// Returns the servers whose histories are known to conflict with the leader's: this server itself, or the learners

@@ -1,7 +1,7 @@
 //! The rules for a directory that a backup or a restore writes: which names are mistakes, and who gets the files.
 
 use std::fs;
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::{MetadataExt as _, lchown};
 use std::path::{self, Path};
 
 use quorate_support::text;
@@ -63,4 +63,13 @@ pub fn check_new_or_command(path: &Path) -> Result<(), String> {
 #[must_use]
 pub fn other_owner(path: &Path) -> Option<(u32, u32)> {
     fs::metadata(path).ok().map(|found| (found.uid(), found.gid())).filter(|(user, _)| *user != 0)
+}
+
+/// Gives `path` to the [`other_owner`] of `dir`, if root has created it.
+pub(crate) fn hand_over(path: &Path, dir: &Path) -> Result<(), String> {
+    let is_roots = fs::symlink_metadata(path).is_ok_and(|file| file.uid() == 0);
+    let Some((user, group)) = other_owner(dir).filter(|_| is_roots) else { return Ok(()) };
+    let why =
+        |e| format!("cannot give {} to user {user}, who owns the dataDir ({e}); run as that user", path.display());
+    lchown(path, Some(user), Some(group)).map_err(why)
 }

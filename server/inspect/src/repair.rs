@@ -47,7 +47,7 @@ impl Refusal {
 
     const fn incomplete(what: String) -> Self {
         let advice = "Add the directory of another server, or a backup copy of one. To accept the loss instead, run \
-                      `quorate members resolve`, or `quorate log cut` on a standalone server";
+                      `quorate members resolve`";
         Self { what, advice, missing: Vec::new() }
     }
 

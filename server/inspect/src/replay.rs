@@ -1,6 +1,7 @@
 //! Rebuilds the tree that a backup holds: the newest readable snapshot, then every transaction logged after it.
 
 use std::fmt;
+use std::io;
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::thread;
@@ -11,7 +12,7 @@ use quorate_core::disk::inspect::{Tear, Verdict};
 use quorate_core::ids::{Millis, Zxid};
 use quorate_core::tree::Replay;
 use quorate_core::tree::{DataTree, DigestCheck};
-use quorate_core::wire::snapshot::{SnapSink, StreamDecoder, Trailer};
+use quorate_core::wire::snapshot::{FileEncoder, SnapSink, StreamDecoder, Trailer};
 use quorate_core::wire::txn::TxnDigest;
 use quorate_support::text;
 
@@ -360,6 +361,17 @@ pub(super) fn serialise<E>(
             return Ok(());
         }
     }
+}
+
+/// Writes the tree as a snapshot file of this zxid.
+pub(super) fn write_snapshot(tree: &mut DataTree, zxid: Zxid, file: &mut impl io::Write) -> io::Result<()> {
+    let (mut encoder, header) = FileEncoder::new();
+    file.write_all(&header)?;
+    serialise(tree, |chunk| {
+        encoder.body(chunk);
+        file.write_all(chunk)
+    })?;
+    file.write_all(&encoder.finish(zxid, Some(tree.digest())))
 }
 
 /// Feeds the tree to a sink as if it were read from a snapshot file.

@@ -5,7 +5,6 @@
 //! sessions and a much higher epoch. Both depend only on the backup, so every member writes the same file.
 
 use std::fs;
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -16,7 +15,6 @@ use quorate_core::mutant::Mutants;
 use quorate_core::tree::{Applied, DataTree, NodeRef};
 use quorate_core::wire::opcode::{Opcode, WriteOp};
 use quorate_core::wire::records::Owner;
-use quorate_core::wire::snapshot::FileEncoder;
 use quorate_core::wire::txn::{Txn, TxnHeader};
 use quorate_support::input::{self, Limit};
 use quorate_support::text;
@@ -80,16 +78,7 @@ impl InitialState {
 
     /// Writes the state into a data directory. Returns the snapshot's path, and its length in bytes.
     pub fn write_to(&mut self, target: Target) -> Result<(PathBuf, u64)> {
-        let digest = self.tree.digest();
-        target.finish(self.start, digest, |file| {
-            let (mut encoder, header) = FileEncoder::new();
-            file.write_all(&header)?;
-            replay::serialise(&mut self.tree, |chunk| {
-                encoder.body(chunk);
-                file.write_all(chunk)
-            })?;
-            file.write_all(&encoder.finish(self.start, Some(digest)))
-        })
+        target.finish(self.start, self.tree.digest(), |file| replay::write_snapshot(&mut self.tree, self.start, file))
     }
 }
 

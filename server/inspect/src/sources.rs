@@ -5,7 +5,7 @@ use std::io::{ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
 
 use quorate_core::disk::inspect::{self, LogCheck, renamed_log, renamed_snapshot};
-use quorate_core::disk::{Mark, StoredState};
+use quorate_core::disk::{Mark, StateRecord};
 use quorate_core::ids::Zxid;
 use quorate_core::wire::txnlog;
 use quorate_net::DataDirs;
@@ -141,7 +141,7 @@ pub(super) fn siblings(file: &Path) -> Result<(Vec<DataFile>, Vec<DataFile>)> {
 #[derive(Debug, Default)]
 pub(super) struct Durable {
     mark: Option<Mark>,
-    state: StoredState,
+    state: StateRecord,
 }
 
 impl Durable {
@@ -152,7 +152,7 @@ impl Durable {
             Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
             read => read.map(Some).map_err(|e| format!("{}: {e}", side.join(name).display())),
         };
-        let state = read("state")?.as_deref().and_then(StoredState::decode).unwrap_or_default();
+        let state = read("state")?.as_deref().and_then(StateRecord::decode).unwrap_or_default();
         Ok(Self { mark: read("watermark")?.as_deref().and_then(Mark::decode), state })
     }
 

@@ -5,7 +5,7 @@
 
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, lchown};
+use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use quorate_config::data_dir::RESTORE_PART;
@@ -64,20 +64,6 @@ impl Target {
         OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(part(&self.dirs))
     }
 
-    /// Gives what root has created to the owner of the `dataDir`, whose server could not read it otherwise.
-    fn hand_over(&self, lineage: &str) -> io::Result<()> {
-        let Some((user, group)) = place::other_owner(self.dirs.path(Dir::Base)) else { return Ok(()) };
-        let (data, side) = (&self.dirs.data, &self.dirs.side);
-        for path in [&part(&self.dirs), &side.join(lineage), &side.join("lock"), side, data] {
-            if fs::symlink_metadata(path)?.uid() == 0 {
-                let why =
-                    |e| format!("cannot give it to user {user}, who owns the dataDir ({e}); restore as that user");
-                lchown(path, Some(user), Some(group)).map_err(|e| io::Error::other(why(e)))?;
-            }
-        }
-        Ok(())
-    }
-
     /// Leaves the directory marked as unfinished if the restore fails from here on.
     pub fn keep(&mut self) {
         self.created.clear();
@@ -100,7 +86,9 @@ impl Target {
             // The disk may be full, so a partial snapshot gives its space back.
             fill(&mut file).and_then(|()| file.sync_all()).inspect_err(|_| _ = file.set_len(0))?;
             let bytes = file.metadata()?.len();
-            self.hand_over(name)?;
+            let DataDirs { base, data, side, .. } = &self.dirs;
+            let created = [&part(&self.dirs), &side.join(name), &side.join("lock"), side, data];
+            created.into_iter().try_for_each(|path| place::hand_over(path, base)).map_err(io::Error::other)?;
             fs::rename(part(&self.dirs), &to)?;
             sync_dir(&self.dirs.data).map(|()| bytes)
         };

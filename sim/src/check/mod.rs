@@ -686,8 +686,13 @@ impl Checks {
                 self.identities.insert(*node, *of);
                 Ok(())
             }
-            Obs::Refused { session, .. } => {
+            Obs::Refused { session, is_secret, .. } => {
                 self.clients.reply_counts.refused();
+                // The client has its password from before a ZooKeeper server joined, and no operator prepared for that.
+                let is_unprepared = *is_secret && !self.zookeepers.is_empty();
+                if self.proposals.exceptions.allow(Exception::ZooKeeperServer, is_unprepared) {
+                    return Ok(());
+                }
                 self.clients.on_session_expired(*session, &self.model)
             }
             Obs::Intruded { session, .. } => broken(

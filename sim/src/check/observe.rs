@@ -222,6 +222,8 @@ pub enum Obs<'a> {
         node: usize,
         /// The session that the client tried to resume.
         session: SessionId,
+        /// Whether its password was a secret one, which ZooKeeper cannot check.
+        is_secret: bool,
     },
     /// A server let a connection resume a session with a wrong password.
     Intruded {

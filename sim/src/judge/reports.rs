@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use quorate_core::disk::inspect::{LogCheck, Verdict, log_zxid, snapshot_zxid};
-use quorate_core::disk::{Mark, StoredState};
+use quorate_core::disk::{Mark, StateRecord};
 use quorate_core::event::{AdminCommand, Dir, Event, FileName, Health, Input, Port, Role};
 use quorate_core::front::FrontStats;
 use quorate_core::histogram::Histogram;
@@ -184,7 +184,7 @@ fn inspect(disk: &SimDisk) -> Option<Zxid> {
     logs.sort_unstable();
     let needed = &logs[logs.iter().rposition(|(first, _)| *first <= base).unwrap_or(0)..];
     let mark = disk.bytes(&FileName::new(Dir::Side, "watermark")).and_then(Mark::decode);
-    let mut check = LogCheck::new(base, &[], mark, StoredState::default());
+    let mut check = LogCheck::new(base, &[], mark, StateRecord::default());
     for (i, (_, name)) in needed.iter().enumerate() {
         let bytes = disk.bytes(&FileName::new(Dir::Log, name))?;
         check.begin_file(name, bytes.len() as u64, i + 1 == needed.len());

@@ -202,7 +202,7 @@ pub(super) fn observation(at: Micros, what: &Obs<'_>) -> Option<Fact> {
             let text = format!("connects to s{} with session {session} ({how}), timeout {timeout_ms} ms", node + 1);
             (client(*c), Kind::Attached, [*node as i64, *timeout_ms, session.0 & 0xffff_ffff, 0], text)
         }
-        Obs::Refused { client: c, node, session } => {
+        Obs::Refused { client: c, node, session, .. } => {
             let text = format!("is told by s{} that session {session} has expired", node + 1);
             (client(*c), Kind::Refused, [*node as i64, 0, 0, 0], text)
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use quorate_core::config::PeerConfig;
-use quorate_core::disk::StoredState;
+use quorate_core::disk::StateRecord;
 use quorate_core::disk::{DiskEvent, Recovered};
 use quorate_core::event::{Dir, DiskOp, DiskReply, Health};
 use quorate_net::disk::Files;
@@ -18,7 +18,7 @@ use crate::out::Out;
 #[derive(Debug)]
 pub(super) struct Diagnosis {
     pub(super) recovered: Recovered,
-    pub(super) state: StoredState,
+    pub(super) state: StateRecord,
     pub(super) damage: Option<String>,
     /// Whether the files show how far the history reached. A server that has begun to replace its damaged files
     /// remembers only that it lost something.
@@ -28,10 +28,10 @@ pub(super) struct Diagnosis {
 impl Diagnosis {
     pub(super) fn of(source: &Source, out: &mut Out) -> Result<Self> {
         let file = source.side_file(STATE)?;
-        if file.as_deref().is_some_and(StoredState::is_newer) {
+        if file.as_deref().is_some_and(StateRecord::is_newer) {
             return Err(format!("{}: quorate/state is from a newer version of Quorate; use that version", source.name));
         }
-        let state = file.as_deref().and_then(StoredState::decode);
+        let state = file.as_deref().and_then(StateRecord::decode);
         let is_member = source.kind == Kind::Member;
         let is_corrupt = is_member && file.is_some() && state.is_none();
         // Without the remembered damage, recovery reports only what the files show now.

@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 use std::os::unix::fs::FileExt as _;
 
 use quorate_core::disk::inspect::{LogCheck, SEARCH_PAYLOAD_MAX, Verdict};
-use quorate_core::disk::{Mark, StoredState, stored_ensemble};
+use quorate_core::disk::{Mark, StateRecord, stored_ensemble};
 use quorate_core::ids::{Epoch, Zxid};
 use quorate_core::lineage::EnsembleId;
 use quorate_core::wire::snapshot::{NullSink, Trailer};
@@ -189,7 +189,7 @@ impl<'a> Index<'a> {
     fn continue_with(&mut self, next: Zxid, reached: Zxid, mut is_in_one_file: bool) {
         let state = &self.diagnosis.state;
         let mut between = self.tail.replace(Unreadable { after: reached, ..Unreadable::default() });
-        between = between.or(state.is_fresh().then(Unreadable::default));
+        between = between.or(state.fresh.then(Unreadable::default));
         if between.is_some_and(|between| between.after.epoch() >= next.epoch()) {
             return;
         }
@@ -197,7 +197,7 @@ impl<'a> Index<'a> {
         if let Some(snapshot) = self.snapshots.iter().find(|snapshot| snapshot.zxid < next)
             && between.is_none_or(|between| between.bytes == 0 && between.after < snapshot.zxid)
         {
-            let is_usable = snapshot.zxid >= state.log_start();
+            let is_usable = snapshot.zxid >= state.behind;
             between = is_usable.then_some(Unreadable { after: snapshot.zxid, ..Unreadable::default() });
             is_in_one_file = false;
         }
@@ -221,7 +221,7 @@ impl<'a> Index<'a> {
     /// Returns the newest zxid that anything in the directory shows to have been logged.
     pub(super) fn last(&self) -> Zxid {
         // The watermark of an intact directory is ahead of its log only if ZooKeeper has truncated that since.
-        let marked = self.diagnosis.damage.as_ref().map(|_| self.mark.zxid.max(self.diagnosis.state.log_start()));
+        let marked = self.diagnosis.damage.as_ref().map(|_| self.mark.zxid.max(self.diagnosis.state.behind));
         let tail = self.tail.filter(|tail| !tail.is_interrupted || tail.after.counter() > 0).map(|tail| tail.after);
         let logged = self.entries.last().map(|entry| entry.zxid).into_iter().chain(marked).chain(tail);
         logged
@@ -232,7 +232,7 @@ impl<'a> Index<'a> {
 
     /// Returns the ends of epochs that a damaged directory has recorded. The log of an intact one shows them itself.
     pub(super) fn epoch_ends(&self) -> impl Iterator<Item = Zxid> {
-        self.diagnosis.damage.iter().flat_map(|_| self.diagnosis.state.epoch_ends())
+        self.diagnosis.damage.iter().flat_map(|_| self.diagnosis.state.ends.0)
     }
 
     /// Returns the newest transaction that the directory shows to be committed, or zero.
@@ -285,7 +285,7 @@ fn unreadable_end(mut file: &File, from: u64) -> io::Result<Option<Unreadable>> 
         let mut log = txnlog::file_header().to_vec();
         log.resize(HEADER_LEN + end.bytes as usize, 0);
         file.read_exact_at(&mut log[HEADER_LEN..], from)?;
-        let mut check = LogCheck::new(Zxid::ZERO, &[], None, StoredState::default());
+        let mut check = LogCheck::new(Zxid::ZERO, &[], None, StateRecord::default());
         check.begin_file("", log.len() as u64, true);
         check.feed(log.into(), true, &mut |_, _| {});
         end.is_interrupted = matches!(check.finish(), Verdict::Torn(tear) if tear.interrupted);

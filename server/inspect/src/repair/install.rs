@@ -7,21 +7,17 @@
 //! 2. Abandoned transactions are removed, so that none of them is ever next to a later epoch.
 //! 3. The watermark is raised to the end of the history. The directory is now damaged until its log reaches that end.
 //! 4. The epochs are raised, the new files get their names, and the old ones are removed.
-//!
-//! The new files are older than the watermark, so a server does not take `version-2` for replaced.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, ErrorKind, Write as _};
-use std::os::unix::fs::{MetadataExt as _, lchown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use quorate_core::disk::KEPT_DIR;
-use quorate_core::disk::Mark;
+use quorate_config::dynamic;
 use quorate_core::disk::inspect::{log_zxid, renamed_log};
+use quorate_core::disk::{KEPT_DIR, Mark};
 use quorate_core::event::{Dir, DiskOp, FileName};
 use quorate_core::ids::Zxid;
-use quorate_core::wire::snapshot::FileEncoder;
 use quorate_core::wire::txnlog::{self, HEADER_LEN};
 use quorate_net::DataDirs;
 use quorate_net::disk::{DirLock, Files, sync_dir};
@@ -72,7 +68,7 @@ impl<'a> Installation<'a> {
         let dirs = &dir.source.dirs;
         let lock = dir.source.lock.is_none().then(|| dirs.claim()).transpose().map_err(|e| e.to_string())?;
         let mut installation = Self { dirs, steps: Vec::new(), kept: Vec::new(), _lock: lock };
-        [&dirs.side, &dirs.side.join(LOCK)].into_iter().try_for_each(|path| installation.hand_over(path))?;
+        [&dirs.side, &dirs.side.join(LOCK)].into_iter().try_for_each(|path| place::hand_over(path, &dirs.data))?;
         installation.write_snapshot(history, out)?;
         installation.write_log(history, out)?;
         let marker = history.checked_marker(dir);
@@ -91,13 +87,7 @@ impl<'a> Installation<'a> {
                 out.progress(|| format!("copying {}", snapshot.file.shown()));
                 return io::copy(&mut File::open(&snapshot.file.path)?, file).map(drop);
             }
-            let (mut tree, (mut encoder, header)) = (empty_tree(), FileEncoder::new());
-            file.write_all(&header)?;
-            replay::serialise(&mut tree, |chunk| {
-                encoder.body(chunk);
-                file.write_all(chunk)
-            })?;
-            file.write_all(&encoder.finish(Zxid::ZERO, Some(tree.digest())))
+            replay::write_snapshot(&mut empty_tree(), Zxid::ZERO, file)
         })
     }
 
@@ -188,7 +178,7 @@ impl<'a> Installation<'a> {
             let copy = self.steps.iter().any(|step| matches!(step, Step::Truncate(cut, _) if *cut == path));
             let made = [directory(&kept).to_owned(), kept.clone(), kept.join(&*file.name)];
             files.execute(&DiskOp::Preserve { file, set: set.into(), copy }).map_err(|e| e.to_string())?;
-            made.iter().try_for_each(|path| self.hand_over(path))?;
+            made.iter().try_for_each(|path| place::hand_over(path, &self.dirs.data))?;
             if !self.kept.contains(&kept) {
                 self.kept.push(kept);
             }
@@ -198,11 +188,7 @@ impl<'a> Installation<'a> {
 
     pub(super) fn perform(&self, step: &Step) -> Result<()> {
         let (path, done) = match step {
-            Step::Replace(path, bytes) => {
-                let new = path.with_extension("repair");
-                self.create(&new, |file| file.write_all(bytes))?;
-                (path, fs::rename(new, path))
-            }
+            Step::Replace(path, bytes) => return dynamic::replace(path, bytes).map_err(|e| e.to_string()),
             Step::Rename(from, to) => (to, fs::rename(from, to)),
             Step::Truncate(path, length) => {
                 let file = OpenOptions::new().write(true).open(path);
@@ -220,18 +206,10 @@ impl<'a> Installation<'a> {
             let mut file = BufWriter::new(File::create_new(path)?);
             fill(&mut file)?;
             file.flush()?;
-            self.hand_over(path).map_err(io::Error::other)?;
+            place::hand_over(path, &self.dirs.data).map_err(io::Error::other)?;
             file.get_ref().sync_all()
         };
         write().map_err(|e| format!("{}: {e}", path.display()))
-    }
-
-    /// Gives what root has created to the owner of `version-2`, whose server could not write it otherwise.
-    fn hand_over(&self, path: &Path) -> Result<()> {
-        let is_roots = fs::symlink_metadata(path).is_ok_and(|file| file.uid() == 0);
-        let Some((user, group)) = place::other_owner(&self.dirs.data).filter(|_| is_roots) else { return Ok(()) };
-        lchown(path, Some(user), Some(group))
-            .map_err(|e| format!("cannot give {} to user {user}, who owns the directory: {e}", path.display()))
     }
 }
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use quorate_core::config::TtlForms;
-use quorate_core::disk::{Mark, StoredState};
+use quorate_core::disk::{Mark, StateRecord};
 use quorate_core::ids::{SessionId, Zxid};
 use quorate_core::tree::{Applied, DataTree};
 use quorate_core::wire::records::op;
@@ -184,7 +184,7 @@ impl Case {
         let accepted = epoch + 10 * self.random.below(2) as i64;
         write(data.join("acceptedEpoch"), accepted.to_string().as_bytes());
         write(data.join("currentEpoch"), epoch.to_string().as_bytes());
-        write(side.join("state"), &StoredState::default().with_epochs(accepted, epoch).trusted().encode());
+        write(side.join("state"), &StateRecord::default().with_epochs(accepted, epoch).trusted().encode());
         write(side.join("watermark"), &mark.encode());
         if self.has_id {
             let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("../core/tests/vectors/side-files");
@@ -332,7 +332,7 @@ fn what_no_checksum_shows_is_refused() {
     // This server has begun to replace its damaged log, and no longer knows how long that was.
     let forgetful = member(&root, "forgetful", log(b"one").up_to(5), None);
     fs::create_dir(root.join("forgetful/quorate")).unwrap();
-    write(root.join("forgetful/quorate/state"), &StoredState::default().damaged().encode());
+    write(root.join("forgetful/quorate/state"), &StateRecord::default().damaged().encode());
     assert_error(&repair(&forgetful), 1, "cannot tell where it ended");
 }
 
@@ -352,7 +352,7 @@ fn standalone(root: &TempDir, name: &str, history: &[Record], base: usize, purge
     write(data.join(format!("log.{:x}", file.0)), &log);
     let sum = txnlog::checksum(&history[history.len() - 1].payload);
     write(side.join("watermark"), &Mark { file, zxid, offset: log.len() as u64, sum, committed: zxid }.encode());
-    write(side.join("state"), &StoredState::default().trusted().encode());
+    write(side.join("state"), &StateRecord::default().trusted().encode());
     let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("../core/tests/vectors/side-files/lineage-provenance-1");
     fs::copy(sample, side.join("lineage-provenance")).unwrap();
     root.file(name)

@@ -3,6 +3,7 @@
 use quorate_core::ids::SessionId;
 use quorate_core::jute::JStr;
 use quorate_core::wire::client::{ConnectRequest, ConnectResponse, Request, xid};
+use quorate_core::wire::password::password;
 
 use super::conduct::Conduct;
 use super::{Client, ClientCtx, State};
@@ -135,7 +136,8 @@ impl Client {
             return self.disconnect(ctx);
         }
         if response.session == SessionId::NONE {
-            ctx.journal.observe(Obs::Refused { client, node, session: self.session.id });
+            let (session, is_secret) = (self.session.id, self.session.password != password(self.session.id));
+            ctx.journal.observe(Obs::Refused { client, node, session, is_secret });
             self.drop_abandoned(ctx);
             self.reset_session();
             return self.disconnect(ctx);

@@ -9,6 +9,7 @@ use quorate_core::error::ErrorCode;
 use quorate_core::ids::{SessionId, Zxid};
 use quorate_core::jute::Reader;
 use quorate_core::wire::client::{ConnectRequest, ConnectResponse, ReplyHeader, RequestHeader, next_frame, xid};
+use quorate_core::wire::password::password;
 use quorate_core::wire::records::op;
 
 use super::keeper::Dialect;
@@ -262,7 +263,8 @@ impl Observer {
         if session == SessionId::NONE {
             self.phase = Phase::Refused;
             if has_password {
-                ctx.journal.observe(Obs::Refused { client, node, session: asked });
+                let is_secret = !ctx.passwords.contains(&(asked, password(asked).to_vec()));
+                ctx.journal.observe(Obs::Refused { client, node, session: asked, is_secret });
                 ctx.out.ended = Some((asked, true));
             }
             return Ok(());
