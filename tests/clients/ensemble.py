@@ -62,10 +62,10 @@ def free_port() -> int:
         return port
 
 
-def four_letter(port: int, word: str, timeout_s: float = 5.0) -> str | None:
+def four_letter(port: int, word: str, timeout_s: float = 5.0, host: str = "127.0.0.1") -> str | None:
     """The answer to a four-letter word, None when nobody answers."""
     try:
-        with socket.create_connection(("127.0.0.1", port), timeout=timeout_s) as link:
+        with socket.create_connection((host, port), timeout=timeout_s) as link:
             link.sendall(word.encode())
             answer = b""
             while part := link.recv(65536):

@@ -157,9 +157,11 @@ class Session:
 class Client:
     """A blocking connection. Any failure of it raises `OSError`."""
 
-    def __init__(self, port: int, session: Session | None = None, timeout_s: float = 60.0) -> None:
+    def __init__(
+        self, port: int, session: Session | None = None, timeout_s: float = 60.0, host: str = "127.0.0.1"
+    ) -> None:
         self.session = session or Session()
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout=timeout_s)
+        self.socket = socket.create_connection((host, port), timeout=timeout_s)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.port = self.socket.getsockname()[1]
         self._unread = b""

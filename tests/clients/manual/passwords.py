@@ -16,10 +16,10 @@ from .runbook import blocks
 TIMEOUT_S = 4
 
 
-def can_take_over(port: int, session: int) -> bool:
+def can_take_over(port: int, session: int, host: str = "127.0.0.1") -> bool:
     """Whether a stranger who has seen the id in a `stat` gets the session."""
     try:
-        wire.Client(port, wire.Session(TIMEOUT_S * 1000, session, wire.derived_password(session))).drop()
+        wire.Client(port, wire.Session(TIMEOUT_S * 1000, session, wire.derived_password(session)), host=host).drop()
     except ConnectionError as error:
         check("expired" in str(error), str(error))
         return False

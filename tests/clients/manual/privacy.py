@@ -41,10 +41,10 @@ def plant(address: str) -> KazooClient:
     return owner
 
 
-def request(port: int, target: str, headers: str) -> str:
+def request(host: str, port: int, target: str, headers: str) -> str:
     """The response, or the start of a stream."""
     received = b""
-    with socket.create_connection(("127.0.0.1", port), timeout=10) as connection:
+    with socket.create_connection((host, port), timeout=10) as connection:
         connection.sendall(f"GET {target} HTTP/1.0\r\nHost: localhost\r\n{headers}\r\n".encode())
         while part := connection.recv(1 << 20):
             received += part
@@ -55,16 +55,17 @@ def request(port: int, target: str, headers: str) -> str:
 
 def responses(address: str, ports: list[int]) -> Iterator[tuple[str, str]]:
     """What strangers get from the client port, and from these HTTP ports."""
+    host, _, client_port = address.partition(":")
     table = (ROOT / "docs/http.md").read_text()
     routes = re.findall(r"`GET (\w+)`", table)
     for port in ports:
-        commands = re.findall(r'href="([^"]+)"', request(port, "/commands", ""))
+        commands = re.findall(r'href="([^"]+)"', request(host, port, "/commands", ""))
         queries = [f"path={path}&q={MARK[:4]}{more}" for path in PATHS if MARK not in path for more in ("", "&version=0")]
         pages = [f"/console/api/{route}?{query}" for route in routes for query in queries]
         for target in ["/metrics", *commands, *pages]:
-            yield from ((f"{target} with {caller!r}", request(port, target, caller)) for caller in CALLERS)
+            yield from ((f"{target} with {caller!r}", request(host, port, target, caller)) for caller in CALLERS)
     for word in re.findall(r"`(\w{4})`", table.split("| **word** |")[1].splitlines()[0]):
-        yield word, four_letter(int(address.rpartition(":")[2]), word) or ""
+        yield word, four_letter(int(client_port), word, host=host) or ""
     guest = KazooClient(address, auth_data=[("digest", "eve:anything")])
     guest.start()
     for path in PATHS:
@@ -91,7 +92,8 @@ def search(address: str, ports: list[int], directory: Path, log: Callable[[], st
     owner = plant(address)
     seen = dict(responses(address, ports))
     check(any("public" in text for text in seen.values()), "the search reads nothing")
-    check(not can_take_over(int(address.rpartition(":")[2]), owner.client_id[0]), "a stranger gets the session")
+    host, _, client_port = address.partition(":")
+    check(not can_take_over(int(client_port), owner.client_id[0], host), "a stranger gets the session")
     restart()
     owner.stop()
     for file in open_files(directory):
