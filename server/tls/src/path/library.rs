@@ -15,7 +15,7 @@ use rustls::pki_types::{
 };
 use webpki::{EndEntityCert, Error, ExtendedKeyUsageValidator, KeyPurposeIdIter, VerifiedPath};
 use x509_parser::certificate::X509Certificate;
-use x509_parser::extensions::{GeneralName, ParsedExtension, PolicyInformation, X509Extension};
+use x509_parser::extensions::{BasicConstraints, GeneralName, ParsedExtension, PolicyInformation, X509Extension};
 use x509_parser::prelude::FromDer as _;
 use x509_parser::x509::{SubjectPublicKeyInfo, X509Name};
 
@@ -31,12 +31,14 @@ const VISITS_MAX: usize = 100;
 /// The algorithm of every key and signature in stand-ins. Only [`Signatures`] implements it.
 const ALGORITHM: &[u8] = &[NULL, 0];
 const VERSION_3: &[u8] = &[CONTEXT_0, 3, INTEGER, 1, 2];
-const CRITICAL: &[u8] = &[1, 1, 0xff];
+const TRUE: &[u8] = &[1, 1, 0xff];
+const START_OF_1970: &[u8] = b"\x17\x0d700101000000Z";
 const EXTENSIONS: u8 = 0xa3;
 const ALTERNATIVE_NAME: &[u8] = &[0x55, 0x1d, 17];
 const NAME_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 30];
 /// The field `minimum` of a name constraint with its default value, which some CAs write out.
 const MINIMUM_0: &[u8] = &[0x80, 1, 0];
+const EMAIL_ADDRESS: u8 = 0x81;
 const DNS_NAME: u8 = 0x82;
 const DIRECTORY_NAME: u8 = 0xa4;
 const IP_ADDRESS: u8 = 0x87;
@@ -115,24 +117,33 @@ fn wrapped(key: &SubjectPublicKeyInfo<'_>) -> Vec<u8> {
 
 /// Encodes the stand-in for the certificate at `index` of a chain. The index is its serial number and its signature.
 fn stand_in(certificate: &X509Certificate<'_>, index: u8) -> Result<CertificateDer<'static>, CertificateError> {
-    let fields = Value::read(certificate.tbs_certificate.as_ref()).and_then(|signed| signed.children());
-    // After the serial number come the algorithm, the issuer and the validity.
-    let validity = fields.and_then(|fields| fields.into_iter().skip_while(|field| field.tag != INTEGER).nth(3));
-    let mut host = if index == 0 { host_in_common_name(certificate) } else { Vec::new() };
+    let mut implied = if index == 0 { host_in_common_name(certificate) } else { Vec::new() };
     let mut extensions = Vec::new();
     for extension in certificate.extensions() {
         let (oid, Some(is_critical)) = (extension.oid.as_bytes(), criticality(extension, index == 0)) else { continue };
         let mut content = extension.value.to_vec();
-        if oid == ALTERNATIVE_NAME && !host.is_empty() {
+        if oid == ALTERNATIVE_NAME && !implied.is_empty() {
             let names = Value::read(extension.value).ok_or(CertificateError::BadEncoding)?;
-            content = value(SEQUENCE, &[names.content, &std::mem::take(&mut host)]);
+            content = value(SEQUENCE, &[names.content, &std::mem::take(&mut implied)]);
         } else if let Some((rest, _)) = split_constraints(extension) {
             content = rest;
+        } else if let ParsedExtension::BasicConstraints(BasicConstraints {
+            ca: true,
+            path_len_constraint: Some(256..),
+        }) = extension.parsed_extension()
+        {
+            // The library reads one byte, and no path is that long.
+            content = value(SEQUENCE, &[TRUE]);
         }
         extensions.extend(encode_extension(oid, is_critical, &content));
     }
-    if !host.is_empty() {
-        extensions.extend(encode_extension(ALTERNATIVE_NAME, false, &value(SEQUENCE, &[&host])));
+    if extension!(certificate, SubjectAlternativeName).is_none() {
+        // Constraints on e-mail addresses then apply to those in the subject (RFC 5280, 4.2.1.10).
+        let addresses = certificate.subject().iter_email().map(|email| value(EMAIL_ADDRESS, &[email.as_slice()]));
+        implied.extend(addresses.flatten());
+    }
+    if !implied.is_empty() {
+        extensions.extend(encode_extension(ALTERNATIVE_NAME, false, &value(SEQUENCE, &[&implied])));
     }
     let algorithm = value(SEQUENCE, &[ALGORITHM]);
     let signed: [&[u8]; _] = [
@@ -140,7 +151,7 @@ fn stand_in(certificate: &X509Certificate<'_>, index: u8) -> Result<CertificateD
         &[INTEGER, 1, index],
         &algorithm,
         &value(SEQUENCE, &[&name::canonical(certificate.issuer())]),
-        validity.ok_or(CertificateError::BadEncoding)?.encoded,
+        &validity(certificate).ok_or(CertificateError::BadEncoding)?,
         &value(SEQUENCE, &[&name::canonical(certificate.subject())]),
         &value(SEQUENCE, &[&wrapped(certificate.public_key())]),
         &value(EXTENSIONS, &[&value(SEQUENCE, &[&extensions])]),
@@ -148,8 +159,17 @@ fn stand_in(certificate: &X509Certificate<'_>, index: u8) -> Result<CertificateD
     Ok(value(SEQUENCE, &[&value(SEQUENCE, &signed), &algorithm, &[BITS, 2, 0, index]]).into())
 }
 
+/// Returns the encoded period of validity. It begins in 1970 at the earliest, because the library knows no earlier time.
+fn validity(certificate: &X509Certificate<'_>) -> Option<Vec<u8>> {
+    let fields = Value::read(certificate.tbs_certificate.as_ref())?.children()?;
+    // After the serial number come the algorithm, the issuer and the validity.
+    let times = fields.into_iter().skip_while(|field| field.tag != INTEGER).nth(3)?.children()?;
+    let start = if certificate.validity().not_before.timestamp() < 0 { START_OF_1970 } else { times.first()?.encoded };
+    Some(value(SEQUENCE, &[start, times.get(1)?.encoded]))
+}
+
 fn encode_extension(oid: &[u8], is_critical: bool, content: &[u8]) -> Vec<u8> {
-    value(SEQUENCE, &[&value(OID, &[oid]), if is_critical { CRITICAL } else { &[] }, &value(OCTETS, &[content])])
+    value(SEQUENCE, &[&value(OID, &[oid]), if is_critical { TRUE } else { &[] }, &value(OCTETS, &[content])])
 }
 
 /// Returns whether an extension is critical in a stand-in, or `None` if it is left out. The library knows no policies,
@@ -211,7 +231,10 @@ fn check_subjects(path: &[&X509Certificate<'_>]) -> Checked {
 /// alternative name if it can match a host, and the certificate has no alternative name of that type.
 fn host_in_common_name(leaf: &X509Certificate<'_>) -> Vec<u8> {
     let common = leaf.subject().iter_common_name().last().and_then(name::string).unwrap_or_default();
-    let is_host = !common.is_empty() && common.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.*".contains(&b));
+    // The last label of a host name is neither empty nor a number.
+    let is_number =
+        common.trim_end_matches('.').rsplit('.').next().is_some_and(|last| last.bytes().all(|b| b.is_ascii_digit()));
+    let is_host = !is_number && common.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.*".contains(&b));
     let mut names = extension!(leaf, SubjectAlternativeName).into_iter().flat_map(|all| &all.general_names);
     match common.parse::<IpAddr>() {
         Ok(ip) if !names.any(|name| matches!(name, GeneralName::IPAddress(ip) if [4, 16].contains(&ip.len()))) => {

@@ -172,6 +172,17 @@ under policy-mapped "$REQUIRED"$'\n'"policyMappings=critical,$POLICY.1:$POLICY.2
 under any-policy "$REQUIRED" certificatePolicies=2.5.29.32.0
 under any-policy-inhibited "$REQUIRED"$'\ninhibitAnyPolicy=critical,0' certificatePolicies=2.5.29.32.0
 
+# Values that the library cannot read as they are, and names that only a subject has.
+sign unusual unusual "$CA"
+touch unusual.root
+cp unusual.crt trust/unusual.pem
+sign long-path-ca unusual basicConstraints=critical,CA:TRUE,pathlen:1000
+client long-path long-path-ca "$LEAF"
+client before-1970 unusual "$LEAF" -startdate 691231160000Z
+sign excluding unusual "$CA"$'\nnameConstraints=critical,excluded;DNS:b.test,excluded;email:b.test'
+SUBJECT=/CN=app.1 client numbered-name excluding "$LEAF"
+SUBJECT=/CN=a/emailAddress=a@b.test client email-in-subject excluding "$LEAF"
+
 # Malformed constraints, and names that try to escape a constraint.
 sign strict strict "$CA,cRLSign"
 touch strict.root
