@@ -17,6 +17,7 @@ use quorate_support::input::{self, Limit};
 use quorate_support::logging::print_error;
 use quorate_support::output::print_line;
 use quorate_support::text;
+use quorate_support::time_text::now_ms;
 use rcgen::KeyPair;
 
 use self::authority::{Authority, Holder, new_key, read_key};
@@ -222,6 +223,13 @@ impl<'a> Site<'a> {
     fn grow(&mut self, hosts: &str) -> Result<()> {
         let (known, holders) = (self.hosts.len(), self.holders()?);
         let template = read(&self.dir(Holder::Server, &self.hosts[0]).join(CONFIG))?;
+        // Its id would be given out again.
+        if let Some((_, name)) =
+            holders.iter().find(|(holder, name)| *holder == Holder::Server && !self.hosts.contains(name))
+        {
+            let why = format!("is not in the file `{HOSTS}`; if an `init add` has failed, remove that directory first");
+            return Err(Failure::invalid(format!("{} {why}", self.dir(Holder::Server, name).display())));
+        }
         self.hosts = parse_hosts(&format!("{},{hosts}", self.hosts.join(",")))?;
         self.hosts[known..].iter().try_for_each(|host| check_absent(&self.dir(Holder::Server, host)))?;
         let mut changes = Vec::new();
@@ -250,6 +258,11 @@ impl<'a> Site<'a> {
         holders.retain(|known| names.is_empty() || names.iter().any(|given| is_named(known, given)));
         let renewed = holders.iter().map(|(holder, name)| {
             let dir = self.dir(*holder, name);
+            // The old certificate stays valid for the same key, and revoking it needs the file.
+            let (old, kept) = (dir.join(CERTIFICATE), dir.join(format!("replaced-{}.crt", now_ms())));
+            if old.exists() {
+                fs::copy(old, &kept).map_err(|e| Failure::at(&kept, e))?;
+            }
             Ok((dir.join(CERTIFICATE), self.issue(*holder, name, &read_key(&dir.join(KEY))?)?))
         });
         renewed.collect::<Result<Vec<_>>>()?.into_iter().try_for_each(|(file, content)| self.replace(file, &content))

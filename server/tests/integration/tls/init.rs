@@ -74,8 +74,13 @@ fn bad_input_changes_nothing_and_a_renewal_only_certificates() {
     assert_exit(&init(&dir, "renew A app"), 0, "need no restart");
     let mut changed = private_files(&dir.join("ensemble"));
     changed.retain(|file, content| before.get(file) != Some(content));
+    let replaced: Vec<_> = changed.extract_if(.., |file, _| !before.contains_key(file)).map(|(_, old)| old).collect();
     let expected = ["clients/app", "servers/a"].map(|name| dir.join(format!("ensemble/{name}/tls.crt")));
     assert_eq!(changed.into_keys().collect::<Vec<_>>(), expected);
+    assert_eq!(replaced, expected.map(|file| before[&file].clone()), "revoking needs the old certificates");
+
+    fs::create_dir(dir.join("ensemble/servers/c")).unwrap();
+    assert_error(&init(&dir, "add d"), 2, "if an `init add` has failed");
 
     fs::copy(dir.join("ensemble/ca/clients/ca.key"), dir.join("ensemble/ca/servers/ca.key")).unwrap();
     assert_error(&init(&dir, "renew"), 1, "is not the key of ca.pem");
