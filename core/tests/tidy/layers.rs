@@ -159,7 +159,7 @@ const MODULES: &[(&str, Layers)] = &[
             "events",
             "host",
             "http notify",
-            "resolution",
+            "requests",
         ],
     ),
     (
@@ -197,8 +197,9 @@ const MODULES: &[(&str, Layers)] = &[
         "server/shell",
         &[
             "admin args screen table words",
-            "delete_all digest discovery follow force may_stop quota read restore session transfer word",
+            "delete_all digest discovery follow may_stop quota read request restore session transfer word",
             "ensemble listing resolve status top write",
+            "force rollback",
             "commands members",
             "editor",
         ],

@@ -171,7 +171,9 @@ pub fn replace(file: &Path, content: &[u8]) -> io::Result<()> {
 fn replace_like(file: &Path, content: &[u8], model: &Path) -> io::Result<()> {
     let (new, directory) = (file.with_added_extension("tmp"), file.with_file_name("."));
     let write = || {
-        let (mut out, model) = (File::create(&new)?, fs::metadata(model));
+        // The directory's owner may have left a link there, which root must not follow.
+        _ = fs::remove_file(&new);
+        let (mut out, model) = (File::create_new(&new)?, fs::metadata(model));
         model.iter().try_for_each(|model| out.set_permissions(model.permissions()))?;
         let owner = model.or_else(|_| directory.metadata())?;
         // Only root may give a file away.
@@ -287,6 +289,17 @@ mod tests {
         let dynamic = Path::new("/conf/zoo.cfg.dynamic.5");
         let own = has_client_part.then(|| Member::parse(Sid(1), "a:1:2;3").unwrap());
         String::from_utf8(point_to(text.as_bytes(), dynamic, own.as_ref(), &[]).unwrap().text).unwrap()
+    }
+
+    #[test]
+    fn a_link_in_place_of_the_new_file_is_not_followed() {
+        let dir = std::env::temp_dir().join(format!("quorate-replace-{}", std::process::id()));
+        fs::create_dir(&dir).unwrap();
+        fs::write(dir.join("other"), "kept").unwrap();
+        std::os::unix::fs::symlink("other", dir.join("file.tmp")).unwrap();
+        replace(&dir.join("file"), b"new").unwrap();
+        assert_eq!(["other", "file"].map(|name| fs::read_to_string(dir.join(name)).unwrap()), ["kept", "new"]);
+        fs::remove_dir_all(dir).unwrap();
     }
 
     #[test]

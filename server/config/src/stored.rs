@@ -1,8 +1,9 @@
 //! The files in `quorate/` that commands read or write: the members of `--join` (docs/membership.md#files), and an
 //! operator's resolution or request.
 
+use std::fs::{File, TryLockError};
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use quorate_core::config::{Ensemble, PeerConfig};
 use quorate_core::disk::{MEMBERS_FILE, Mark, resolution_file, stored_members, with_forced_members};
@@ -33,6 +34,13 @@ pub enum Request {
 #[must_use]
 pub fn request_file(config: &ServerConfig) -> PathBuf {
     config.data_dir.join(SIDE_DIR).join("request")
+}
+
+/// Returns whether a command waits for the request in `file`. One that a killed command has left must not count, or it
+/// could accept a later loss.
+#[must_use]
+pub fn is_awaited(file: &Path) -> bool {
+    File::open(file).is_ok_and(|file| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)))
 }
 
 /// Returns the last zxid that the server has recorded as durable, if that record can be read.

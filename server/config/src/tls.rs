@@ -161,7 +161,7 @@ impl ConfigBuilder<'_> {
         }
         if admin_is_unchecked && client.is_enabled() && has_client_tls {
             let what = "a revoked certificate gives no identity on the admin port, but can still connect and read \
-                        statistics; set ssl.quorum.crl.location";
+                        statistics if the servers' own trust store has its CA; set ssl.quorum.crl.location";
             self.warn("admin.needClientAuth", what);
         }
         if metrics_are_unchecked && (client.is_enabled() || quorum.is_enabled()) {

@@ -1,13 +1,12 @@
 //! The server's side of the commands that leave a [`Request`] in the data directory. A user who can write
 //! there could change the data anyway, so this needs neither a login nor a port.
 
-use std::fs::{File, TryLockError};
 use std::path::Path;
 use std::time::Duration;
 use std::{fs, io, thread};
 
 use quorate_config::ServerConfig;
-use quorate_config::stored::{Request, request_file};
+use quorate_config::stored::{Request, is_awaited, request_file};
 use quorate_core::event::Role;
 use quorate_support::input::{self, Limit};
 
@@ -34,9 +33,7 @@ pub fn await_requests(config: &ServerConfig, mut server: QueryClient) -> io::Res
 }
 
 fn take_request(file: &Path, server: &mut QueryClient) -> Result<(), QueryError> {
-    // The command locks its request. One that a killed command has left must not accept a later loss.
-    let is_awaited = File::open(file).is_ok_and(|file| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)));
-    let bytes = is_awaited.then(|| input::read(file, Limit::VALUE).ok()).flatten();
+    let bytes = is_awaited(file).then(|| input::read(file, Limit::VALUE).ok()).flatten();
     match bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok()) {
         Some(Request::Resolve(resolution)) => {
             let has_effect = server.ask(|source| match source.peer.role() {

@@ -21,14 +21,10 @@ use quorate_support::output::{print, print_line};
 use serde::Serialize;
 
 use crate::args::Members;
-use crate::resolve::{confirm, load_config, usage};
+use crate::resolve::{ADD_JOINING_VOTERS, confirm, load_config, usage};
 use crate::screen::print_json;
 
 const ACCEPTED_EPOCH_FILE: &str = "acceptedEpoch";
-
-/// What remains to be done once a server with `--join` is the only voter.
-pub(super) const ADD_JOINING_VOTERS: &str = "The other servers follow it, and get their votes back if a size is set. \
-    Otherwise set one with `quorate members resize`.";
 
 /// What a forced reconfiguration will change, and what may be lost.
 #[derive(Debug, Serialize)]

@@ -5,8 +5,8 @@ use std::io::ErrorKind;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use quorate_client::failure::Outcome;
-use quorate_config::stored::{Request, request_file};
+use quorate_client::failure::{Failure, Outcome};
+use quorate_config::stored::{Request, is_awaited, request_file};
 use quorate_config::{ServerConfig, dynamic};
 use quorate_support::progress::Progress;
 
@@ -16,6 +16,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) fn ask(config: &ServerConfig, request: Request, timeout: Duration, awaited: &str) -> Outcome<bool> {
     let (file, began, mut progress) = (request_file(config), Instant::now(), Progress::start());
     let named = |e| format!("{}: {e}", file.display());
+    if is_awaited(&file) {
+        return Err(Failure::new("another command is waiting for this server").hint("let it finish, or interrupt it"));
+    }
     dynamic::replace(&file, &serde_json::to_vec(&request).expect("plain data")).map_err(|e| e.to_string())?;
     let _held = File::open(&file).and_then(|file| file.lock().map(|()| file)).map_err(named)?;
     while file.exists() && began.elapsed() < timeout {

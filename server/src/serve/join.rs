@@ -1,7 +1,9 @@
 //! The driver's part of `--join`: it reads an external size, writes `myid`, and delays a stop until the ensemble can do
 //! without the server.
 
+use std::fs::{self, Permissions};
 use std::io;
+use std::os::unix::fs::PermissionsExt as _;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -33,7 +35,9 @@ impl Join {
             match event {
                 // Until now the list may have been wrong, and the directory could still be another server's.
                 Event::Join(JoinEvent::Founded(_) | JoinEvent::Adopted(_)) => {
-                    if let Err(e) = dynamic::replace(&my_id, format!("{sid}\n").as_bytes()) {
+                    // The id is no secret, and the commands that other users run with zoo.cfg read it.
+                    let open = |()| fs::set_permissions(&my_id, Permissions::from_mode(0o644));
+                    if let Err(e) = dynamic::replace(&my_id, format!("{sid}\n").as_bytes()).and_then(open) {
                         warn!("cannot record this server's id: {e}");
                     }
                 }

@@ -82,11 +82,13 @@ const recreate = (draft) => finish(draft, async (bytes) => {
   toast('Recreated ' + path);
 });
 
+const aclText = (info) => info.acl.map((entry) => `${identityOf(entry)} (${entry.may})`).join(', ');
+
 function deletedBar(draft) {
   const { owner, may, acl } = draft.latest;
   const denial = owner ? 'It was not a persistent znode, so the console cannot recreate it'
     : !may.admin && acl.some(({ scheme }) => scheme === 'digest') ? 'Its ACL had password hashes that you may not see, so the console cannot recreate it' : '';
-  return h('div.bar', sign('no', 'Another client deleted this znode'), h('span.dim', 'Your text has been kept. ', denial || 'Recreating it restores its ACL.'),
+  return h('div.bar', sign('no', 'Another client deleted this znode'), h('span.dim', 'Your text has been kept. ', denial || `Recreating it restores the ACL that this page last saw: ${aclText(draft.latest)}.`),
     !denial && writeButton('Recreate znode', () => recreate(draft)));
 }
 
@@ -97,9 +99,8 @@ const differs = (a, b) => a.mzxid !== b.mzxid || a.aversion !== b.aversion;
 function conflictBar(draft, present) {
   const { seen, theirs } = draft;
   const what = theirs.czxid !== seen.czxid ? 'deleted this znode and created it again' : theirs.mzxid !== seen.mzxid ? `saved version ${num(theirs.version)} ${ago(theirs.mtime)}` : 'changed the ACL';
-  const acl = (info) => info.acl.map((entry) => `${identityOf(entry)} (${entry.may})`).join(', ');
   return h('div.bar', { key: 'conflict' }, h('div', sign('wait', `Another client ${what}, while you were editing`),
-    h('p.dim', 'Your text has not been saved. Copy into it what you want to keep of theirs.', acl(theirs) !== acl(seen) && ` The ACL is now: ${acl(theirs)}.`,
+    h('p.dim', 'Your text has not been saved. Copy into it what you want to keep of theirs.', aclText(theirs) !== aclText(seen) && ` The ACL is now: ${aclText(theirs)}.`,
       present && differs(present, theirs) && ' The znode has changed again since.')));
 }
 

@@ -32,6 +32,10 @@ use crate::screen::print_json;
 const LEADER_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+/// What remains to be done once a server with `--join` is the only voter.
+pub(super) const ADD_JOINING_VOTERS: &str = "The other servers follow it, and get their votes back if a size is set. \
+    Otherwise set one with `quorate members resize`.";
+
 pub(super) fn load_config(file: &Path) -> Outcome<ServerConfig> {
     load(file, &Environment::of_process()).map_err(|e| usage(e.to_string()))
 }
@@ -92,7 +96,7 @@ pub(super) fn resolve(
     if !options.json {
         print_line(&format!("Done. The ensemble serves the history of server {}.", planned.keep));
         if planned.takes_over {
-            print_line(crate::force::ADD_JOINING_VOTERS);
+            print_line(ADD_JOINING_VOTERS);
         }
     }
     Ok(())
