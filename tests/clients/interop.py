@@ -5,6 +5,7 @@ The letters of a test's name are the servers from id 1 on, j for Java and q for 
 
 from __future__ import annotations
 
+import contextlib
 import shutil
 import time
 from collections.abc import Callable
@@ -509,12 +510,23 @@ def replaced(server: Server, kind: str, servers: Ensemble) -> None:
     server.kind = kind
     server.start()
     servers.wait_serving()
+    if all(each.kind == "quorate" for each in servers.servers):
+        # This closes every connection once, which a client without retries must not meet.
+        until("secret passwords", lambda: all(map(gives_secret_password, servers.servers)))
+
+
+def gives_secret_password(server: Server) -> bool:
+    with contextlib.suppress(OSError), wire.Client(server.client_port) as client:
+        client.close()
+        return client.session.password != wire.derived_password(client.session.id)
+    return False
 
 
 @test("interop.rolling", limit_s=600)
 def rolling(context: Context) -> None:
     """three Java servers replaced by Quorate one after the other, and back, on their directories, under writing clients"""
-    servers = mixed(context, "jjj", snapCount=1000)
+    # The clients write on for the two session timeouts that preparing the rollback takes.
+    servers = mixed(context, "jjj", snapCount=1000, maxSessionTimeout=8000)
     prepare(servers)
     with wire.Client(servers.leader().client_port) as client:
         body = multi((wire.CREATE, wire.create("/of-java", b"")), (wire.CREATE, wire.create("/of-java/child", b"1")))

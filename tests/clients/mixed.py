@@ -88,13 +88,14 @@ def dump(server: Server, root: str = "/") -> dict[str, Node]:
     found: dict[str, Node] = {}
     with wire.Client(server.client_port) as client:
         equal(client.call(wire.SYNC, wire.text("/")).err, 0, f"sync at {server}")
-        level = [root]
-        while level:
+        unread = [root]
+        while unread:
+            # A server stops reading from a client that leaves too many replies unread.
+            level, unread = unread[-500:], unread[:-500]
             for path in level:
                 client.send(wire.GET_DATA, wire.read(path))
                 client.send(GET_ACL, wire.text(path))
                 client.send(GET_CHILDREN2, wire.read(path))
-            below: list[str] = []
             for path in level:
                 data, acl, listed = client.receive(), client.receive(), client.receive()
                 # What only this very session changes, its ephemerals, does not exist: nothing vanishes meanwhile.
@@ -102,8 +103,7 @@ def dump(server: Server, root: str = "/") -> dict[str, Node]:
                 equal(listed.stat(), data.stat(), f"the two stats of {path} at {server}")
                 names = tuple(sorted(listed.children()))
                 found[path] = _comparable(path, Node(data.data(), data.stat(), acl.body[: -wire.STAT_BYTES], names))
-                below += [f"{path.rstrip('/')}/{name}" for name in names]
-            level = below
+                unread += [f"{path.rstrip('/')}/{name}" for name in names]
         client.close()
     return found
 

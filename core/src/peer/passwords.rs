@@ -57,6 +57,10 @@ impl Peer {
     pub(super) fn on_password_news(&mut self, now: Now, news: PasswordNews, out: &mut Outbox) {
         let (stage, ctx) = (self.replica.disk.passwords().stage, &mut self.replica.ctx(now, out));
         match (&mut self.state, news) {
+            // Such a leader reconnects nobody, and a client that was held across its election has a secret password.
+            (State::Following(learner), PasswordNews::Rollback(true)) if !learner.leader_sends_passwords() => {
+                self.clients.with(ctx, Front::renew_passwords);
+            }
             (State::Following(learner), _) => learner.pass_on(news, ctx),
             (State::Leading(leader), PasswordNews::Learner { sid, can_check: true }) => {
                 let is_member = ctx.cfg.ensemble.as_ref().is_some_and(|own| own.member(sid).is_some());
@@ -84,9 +88,8 @@ impl Peer {
     /// On a leader, takes the next steps between the stages. `has_met_other_software` is whether a learner has just
     /// connected that cannot check secret passwords, which may be behind an observer master.
     pub(super) fn review_passwords(&mut self, now: Now, has_met_other_software: bool, out: &mut Outbox) {
-        while let Some(facts) = self.password_facts(now) {
+        while let Some(facts) = self.password_facts(now, has_met_other_software) {
             let own = self.replica.disk.passwords();
-            let facts = Facts { has_other_software: facts.has_other_software || has_met_other_software, ..facts };
             let next = own.with_key(&self.replica.cfg, now.wall_ms).in_stage(own.stage.next(facts));
             if next == own {
                 break;
@@ -101,7 +104,7 @@ impl Peer {
         }
     }
 
-    fn password_facts(&self, now: Now) -> Option<Facts> {
+    fn password_facts(&self, now: Now, has_met_other_software: bool) -> Option<Facts> {
         let (leader, cfg, history) = (self.state.leader()?, &self.replica.cfg, &self.replica.history);
         let learners = || leader.zab.handlers.values().filter(|h| h.sid.is_some());
         let is_able =
@@ -115,7 +118,8 @@ impl Peer {
         };
         let served_ms = leader.passwords.since.map(|since| now.mono_ms - since);
         Some(Facts {
-            has_other_software: learners().any(|h| !h.checks_passwords),
+            has_other_software: has_met_other_software || learners().any(|h| !h.checks_passwords),
+            has_met_other_software,
             can_all_members_check: cfg.ensemble.iter().flat_map(|own| &own.members).all(|member| is_able(member.sid)),
             is_new: history.last() == Zxid::ZERO,
             have_clients_reconnected: self.replica.disk.passwords().stage.is_changing()

@@ -42,6 +42,8 @@ use PasswordStage::{BecomingSecret, Derived, PreparingRollback, ReadyForRollback
 pub(crate) struct Facts {
     /// Whether a learner cannot check secret passwords.
     pub(crate) has_other_software: bool,
+    /// Whether such a learner has just connected. One that was there before is no sign that a rollback has begun.
+    pub(crate) has_met_other_software: bool,
     pub(crate) can_all_members_check: bool,
     /// Whether the history is empty. A new ensemble need not wait for its last member.
     pub(crate) is_new: bool,
@@ -54,6 +56,7 @@ impl PasswordStage {
         match self {
             PreparingRollback if facts.have_clients_reconnected => ReadyForRollback,
             PreparingRollback => self,
+            ReadyForRollback if !facts.has_met_other_software => self,
             _ if facts.has_other_software => Derived,
             Unknown | Derived if facts.is_new => Secret,
             Unknown | Derived if facts.can_all_members_check => BecomingSecret,
@@ -107,6 +110,12 @@ fn hash(key: &[u8; 16], data: &[u8]) -> [u8; 16] {
 }
 
 impl Passwords {
+    /// Returns a learner's passwords for a leader that does not know its stage. If the leader has a key, other software
+    /// has run here. The learner may have missed that rollback, so clients may have derived passwords.
+    pub(crate) fn adopt(self, theirs: Self) -> Self {
+        if self.key.is_some() && theirs.stage == Secret { theirs.in_stage(BecomingSecret) } else { theirs }
+    }
+
     pub(crate) const fn in_stage(self, stage: PasswordStage) -> Self {
         Self { stage, ..self }
     }
@@ -170,11 +179,24 @@ mod tests {
     }
 
     #[test]
+    fn a_leader_that_adopts_a_key_accepts_derived_passwords_only_after_a_rollback() {
+        assert!(!Passwords::default().adopt(passwords(1, Secret)).accepts(SESSION, &derived(SESSION)));
+        let own = passwords(1, Unknown).adopt(passwords(1, Secret));
+        assert!(own.accepts(SESSION, &derived(SESSION)) && own.accepts(SESSION, &passwords(1, Secret).of(SESSION)));
+    }
+
+    #[test]
     fn no_step_refuses_a_password_that_a_client_may_have() {
-        for (stage, bits) in STAGES.into_iter().flat_map(|stage| (0..16).map(move |bits| (stage, bits))) {
-            let [has_other_software, can_all_members_check, is_new, have_clients_reconnected] =
-                [1, 2, 4, 8].map(|bit| bits & bit != 0);
-            let facts = Facts { has_other_software, can_all_members_check, is_new, have_clients_reconnected };
+        for (stage, bits) in STAGES.into_iter().flat_map(|stage| (0..32).map(move |bits| (stage, bits))) {
+            let [has_other_software, has_met_other_software, can_all_members_check, is_new, have_clients_reconnected] =
+                [1, 2, 4, 8, 16].map(|bit| bits & bit != 0);
+            let facts = Facts {
+                has_other_software,
+                has_met_other_software,
+                can_all_members_check,
+                is_new,
+                have_clients_reconnected,
+            };
             for next in [stage.next(facts), stage.with_rollback(true), stage.with_rollback(false)] {
                 let accepts = |password: [u8; 16]| passwords(1, next).accepts(SESSION, &password);
                 assert!(accepts(passwords(1, Secret).of(SESSION)), "{stage:?} {facts:?}");

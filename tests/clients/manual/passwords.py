@@ -106,6 +106,20 @@ def from_zookeeper_and_back(context: Context) -> None:
     check(not can_take_over(follower.client_port, session), "after the cancelled rollback")
 
     follower.shell(prepare)
-    check(all(client.zk.client_id[1] == wire.derived_password(client.zk.client_id[0]) for client in clients), "a password is secret")
+    for session, password in (client.zk.client_id for client in clients):
+        equal(password, wire.derived_password(session), "the password")
     replace(site, zookeeper())
+    assert_kept(clients)
+
+
+@test("manual.passwords.halfway")
+def migration_is_abandoned(context: Context) -> None:
+    """A rollback can be prepared while a follower still runs ZooKeeper."""
+    site = hosts(context, 3)
+    site[0].program = zookeeper()
+    start(site, lines(3))
+    clients = holders(context, site)
+    (prepare,) = blocks("logins.md", "Session passwords")
+    site[1].shell(prepare)
+    replace(site[1:], zookeeper())
     assert_kept(clients)

@@ -60,7 +60,8 @@ def responses(address: str, ports: list[int]) -> Iterator[tuple[str, str]]:
     routes = re.findall(r"`GET (\w+)`", table)
     for port in ports:
         commands = re.findall(r'href="([^"]+)"', request(host, port, "/commands", ""))
-        queries = [f"path={path}&q={MARK[:4]}{more}" for path in PATHS if MARK not in path for more in ("", "&version=0")]
+        known = [path for path in PATHS if MARK not in path]
+        queries = [f"path={path}&q={MARK[:4]}{more}" for path in known for more in ("", "&version=0")]
         pages = [f"/console/api/{route}?{query}" for route in routes for query in queries]
         for target in ["/metrics", *commands, *pages]:
             yield from ((f"{target} with {caller!r}", request(host, port, target, caller)) for caller in CALLERS)
@@ -87,7 +88,9 @@ def open_files(directory: Path) -> Iterator[Path]:
             yield path
 
 
-def search(address: str, ports: list[int], directory: Path, log: Callable[[], str], restart: Callable[[], None]) -> None:
+def search(
+    address: str, ports: list[int], directory: Path, log: Callable[[], str], restart: Callable[[], None]
+) -> None:
     """Plants the secrets, and fails if a stranger finds one. `restart` lets the server rewrite its files."""
     owner = plant(address)
     seen = dict(responses(address, ports))

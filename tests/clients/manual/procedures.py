@@ -301,8 +301,10 @@ def upgrade(context: Context) -> None:
         site.configure(host)
     site.start()
     writer = Writer(context, site.hosts)
-    forward, back, _ = blocks("upgrading.md", "Rolling upgrade")
+    forward, prepare, back, _ = blocks("upgrading.md", "Rolling upgrade")
     for install, expected in ((forward, binary(context)), (back, released), (forward, binary(context))):
+        if install is back:
+            site.hosts[0].shell(prepare)
         for turn, host in enumerate(leader_last(site.hosts)):
             host.shell(install)
             restart(host)

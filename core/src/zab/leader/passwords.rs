@@ -16,7 +16,7 @@ impl Leader {
         let is_lost = ctx.disk.passwords().stage == PasswordStage::Unknown && !self.established();
         if let Some(theirs) = theirs.filter(|theirs| is_lost && theirs.stage != PasswordStage::Unknown) {
             // A new key would cost every session at its next reconnection.
-            ctx.disk.write_passwords(theirs, ctx.out);
+            ctx.disk.write_passwords(ctx.disk.passwords().adopt(theirs), ctx.out);
         }
         ctx.effects.push(Effect::PasswordNews(PasswordNews::Learner { sid, can_check: h.checks_passwords }));
     }
