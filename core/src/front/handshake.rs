@@ -145,7 +145,8 @@ impl Front {
         if has_password {
             self.end_session(session, CloseReason::Replaced, ctx);
         }
-        if read_only && ctx.tree.sessions().contains_key(&session) {
+        // A server without a leader may also lack the key of the password.
+        if read_only && (!has_password || ctx.tree.sessions().contains_key(&session)) {
             self.drop_conn(slot, CloseReason::Refused("a read-only server cannot resume a global session"), ctx);
             return false;
         }

@@ -168,6 +168,7 @@ cases! {
     ReusedXid "late-error-for-reused-xid" "an old connection's write fails while the new one waits with the same xid",
     OldObserverMaster "write-through-old-observer-master" "a write from an observer's earlier link is refused",
     UnfinishedHandshake "handshake-outlasts-leader" "a learner serves again while a handshake is unfinished",
+    ReadOnlyRefuses "read-only-refuses-session" "a read-only server refuses to resume a session",
     PingRejected "ping-rejected" "a ping on a session's old connection is answered with an error",
     DelayedWriteAbandoned "delayed-write-abandoned" "a client leaves while a rate limit delays its write",
     SlowReply "reply-after-session-timeout" "a write succeeds after it has waited longer than the session timeout",

@@ -240,6 +240,7 @@ impl Cases {
             CloseReason::Misbehaved(ProtocolError::StaleEpoch) => counts.reach(Case::StaleLeader),
             CloseReason::Misbehaved(ProtocolError::DuplicateId) => counts.reach(Case::DuplicateId),
             CloseReason::Limit { kind: LimitKind::Connections, .. } => counts.reach(Case::ConnectionLimit),
+            CloseReason::Refused(text) if text.contains("cannot resume") => counts.reach(Case::ReadOnlyRefuses),
             _ => {}
         }
         let ends_snapshot = server.term.receives_snapshot && scene.nodes[n].port_of(link) == Some(Port::Quorum);

@@ -164,7 +164,7 @@ impl Server {
         let has_password = request.password.is_some_and(|password| peer.accepts_password(session, password));
         let verdict = match session {
             SessionId::NONE => return hello(Verdict::Proceed, false),
-            _ if is_read_only && peer.tree().sessions().contains_key(&session) => Verdict::Refuse,
+            _ if is_read_only && (!has_password || peer.tree().sessions().contains_key(&session)) => Verdict::Refuse,
             _ if !has_password => Verdict::WrongPassword,
             _ if is_read_only && !is_local() => Verdict::Refuse,
             _ => Verdict::Proceed,
