@@ -115,6 +115,7 @@ impl Disk {
             SmallFile::Unreadable => None,
         };
         if members.is_none() {
+            self.provenance.stand_in_for_members();
             r.untrusted = Some("the file quorate/members is corrupt".into());
         }
         self.members = Some(members.unwrap_or_default());

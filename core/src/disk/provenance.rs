@@ -2,8 +2,8 @@
 //! passwords.
 //!
 //! ZooKeeper and earlier versions change the history and leave this file alone. It is therefore rewritten at every
-//! start, and trusted only if nothing shows that other software has run since. Losing it only makes verdicts unknown,
-//! so a failure to write it stops nothing.
+//! start, and trusted only if nothing shows that other software has run since. Losing it makes verdicts unknown,
+//! and ends the sessions unless another member has the key. No znode is at risk, so a failure to write it stops nothing.
 
 use alloc::vec::Vec;
 
@@ -94,7 +94,17 @@ pub(super) struct ProvenanceFile {
     base: SnapshotId,
     /// Whether that snapshot is a restored backup.
     is_restored: bool,
+    /// The identity that `quorate/members` would have given, if that file is corrupt.
+    of_members: Option<Identity>,
     passwords: Passwords,
+}
+
+impl ProvenanceFile {
+    /// Keeps the stored identity even if nothing shows that the file is current. One that derives from the tree would
+    /// make the other members take this server for one of another ensemble.
+    pub(super) fn stand_in_for_members(&mut self) {
+        self.of_members = self.stored.as_ref().and_then(|stored| stored.provenance.identity);
+    }
 }
 
 impl Disk {
@@ -181,7 +191,7 @@ impl Disk {
         provenance.truncate(last);
         provenance.verify(is_trusted, checksum_at);
         let restored = file.is_restored.then(|| Identity::of_restored(file.base.0, file.base.1));
-        let of_members = self.members.as_ref().and_then(|members| members.identity);
+        let of_members = self.members.as_ref().and_then(|members| members.identity).or(file.of_members);
         provenance.identity = provenance.identity.or(restored).or(of_members).or(of_tree);
         provenance
     }

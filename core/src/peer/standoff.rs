@@ -215,16 +215,16 @@ impl Peer {
         self.replica.disk.resolve(resolution, out);
         if !awaits_files {
             self.withdraw(now, out);
+            self.clients.close_connections(Fallback::Snapshot, &mut self.replica.ctx(now, out));
         }
         if !self.state.is_recovering() {
             self.reload(out);
         }
     }
 
-    /// Leaves the role and the election, and lets all clients go.
+    /// Leaves the role and the election.
     pub(super) fn withdraw(&mut self, now: Now, out: &mut Outbox) {
         self.leave_role(now, out);
-        self.clients.close_connections(Fallback::Snapshot, &mut self.replica.ctx(now, out));
         if let Some(election) = self.election.as_mut().filter(|election| election.announcement().round > 0) {
             // The vote for the old history must not count any longer.
             election.settle(VoterState::Following, election.current());
