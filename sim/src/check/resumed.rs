@@ -96,7 +96,10 @@ impl Checks {
         if g.reconfig {
             let text = String::from_utf8_lossy(members.text());
             g.update_voter(n, &text);
-            g.impose(members.version, &text);
+            // A volume of an earlier installation may have other members under the leader's version.
+            if peer.role() == Role::Leading || members.version > self.config_version {
+                g.impose(members.version, &text);
+            }
         }
         if peer.role() == Role::Leading {
             g.leaders.insert(epoch, n);

@@ -228,10 +228,13 @@ fn cannot_leave(world: &World<'_>) -> Option<Violation> {
 }
 
 /// Explains why the healed quorum cannot trust enough disks, if so. Servers that manage their own membership are
-/// all healed, and must recover without an operator from lost disks that are no quorum.
+/// all healed, and must recover without an operator from lost disks that are no quorum. A disk counts as lost until its
+/// server has stored the end of a sync.
 fn untrusted_quorum(world: &World<'_>) -> Option<String> {
     let needs_lost_disks = |peer: &Peer| {
-        let is_lost = |sid: Sid| world.nodes.get(sid.0 as usize - 1).is_some_and(|node| node.ground_truth.wiped);
+        let is_unsynced = |it: &Peer| matches!(it.history_status().health, Health::Doubtful | Health::Damaged);
+        let has_lost = |node: &Node| node.ground_truth.wiped || node.server().is_some_and(is_unsynced);
+        let is_lost = |sid: Sid| world.nodes.get(sid.0 as usize - 1).is_some_and(has_lost);
         Tally::of(peer.verifier(), is_lost).is_quorum_of_either(peer.verifier())
     };
     // A damaged voter counts for nothing, so one of two stops the ensemble.

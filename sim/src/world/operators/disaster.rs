@@ -2,7 +2,7 @@
 //! resolve` (docs/recovery.md). These runs are outside the fault model, but the procedures must work.
 
 use quorate_core::config::{Configuration, Ensemble, Member, MemberKind};
-use quorate_core::event::{AdminCommand, Dir, FileName, Health, Input, Resolution};
+use quorate_core::event::{AdminCommand, Dir, DiskOp, FileName, Health, Input, Resolution};
 use quorate_core::ids::Zxid;
 use quorate_core::lineage::FORCED_EPOCH_GAP;
 
@@ -51,6 +51,8 @@ impl World<'_> {
         }
         self.journal.note_of(n, format_args!("an operator runs members force"));
         let node = &mut self.nodes[n];
+        // The command syncs the directory, so no rename of the killed server comes after its own.
+        _ = node.disk.execute(&DiskOp::FsyncDir(Dir::Data));
         node.disk.install(&FileName::new(Dir::Data, "acceptedEpoch"), epoch.to_string().as_bytes());
         node.members = Some(Configuration::new(Ensemble { members: vec![own], version: Zxid::new(epoch, 0).0 }));
         node.proposed = None;

@@ -173,9 +173,9 @@ impl Fleet {
         };
         let own: Vec<usize> = site.voters.iter().copied().filter(is_own).collect();
         // Beside another ensemble's volume, a minority of a list that was not shortened may itself be on old volumes.
-        let has_stranger = mishap.restarts.iter().any(|it| matches!(it.volume, Volume::Earlier | Volume::Copied));
+        let has_foreign_volume = mishap.restarts.iter().any(|it| matches!(it.volume, Volume::Earlier | Volume::Copied));
         let file = own.first().and_then(|n| self.files[*n].as_ref()).filter(|file| file.deployment == Deployment::List);
-        let listed = file.filter(|_| has_stranger).map_or(0, |file| file.lines.members.len());
+        let listed = file.filter(|_| has_foreign_volume).map_or(0, |file| file.lines.members.len());
         if 2 * own.len() > site.voters.len().max(listed) { own } else { Vec::new() }
     }
 }
