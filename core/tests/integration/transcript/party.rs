@@ -67,8 +67,11 @@ impl Script {
             "reconnect" => self.client_connect(w, name, args),
             // Open a second connection with another client's session.
             "resume" => {
-                let Client { session, password, .. } = self.clients[args.word(1)];
-                self.clients.insert(name.into(), Client { session, password, ..Client::default() });
+                let (session, peer) = (self.session(args.word(1)), w.server(args.word(0)).peer.as_ref());
+                // For a session that nobody has, the password is the one that the server would have given out.
+                let unused = || peer.expect("the server runs").session_password(session);
+                let password = self.clients.get(args.word(1)).map_or_else(unused, |owner| owner.password);
+                self.clients.insert(name.into(), Client { session: session.0, password, ..Client::default() });
                 self.client_connect(w, name, args);
             }
             "drop" => {

@@ -44,7 +44,7 @@ fn refuses(server: &Server, line: &str, headers: &str) -> bool {
     let host = if headers.contains("Host:") { "" } else { "Host: localhost\r\n" };
     let body = match line.split('?').next() {
         Some("PUT /console/api/acl") => r#"[{"scheme":"world","id":"anyone","may":"cdrwa"}]"#,
-        Some("POST /console/api/import") => r#"{"quorate_export":1,"path":"/a","znodes":[{"path":"/"}]}"#,
+        Some("POST /console/api/import") => r#"{"quorate_export":1,"path":"/a","znodes":[{"path":""}]}"#,
         _ => "",
     };
     let length = body.len();
