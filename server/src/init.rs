@@ -129,7 +129,7 @@ fn found(options: &Init) -> Result<(Vec<PathBuf>, String)> {
         );
         Ok((site.written, next))
     };
-    // Nobody has these keys yet, and half a directory would stop the next attempt.
+    // These keys are not in use yet, and an incomplete directory would stop the next attempt.
     fill().inspect_err(|_| _ = fs::remove_dir_all(root))
 }
 

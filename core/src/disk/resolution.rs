@@ -27,7 +27,7 @@ use crate::lineage::{RESOLVED_EPOCH_GAP, put_position, read_position};
 
 const MAGIC: i32 = 0x5152_5253;
 const VERSION: i32 = 1;
-/// How long other servers act on the choice of this one's history. Later, they may have writes that nobody gave up.
+/// How long other servers act on the choice of this one's history. A later write was not part of the accepted loss.
 pub(super) const KEPT_MS: Millis = 600_000;
 
 /// The contents of `quorate/resolution`.

@@ -57,7 +57,7 @@ impl Peer {
     pub(super) fn on_password_news(&mut self, now: Now, news: PasswordNews, out: &mut Outbox) {
         let (stage, ctx) = (self.replica.disk.passwords().stage, &mut self.replica.ctx(now, out));
         match (&mut self.state, news) {
-            // Such a leader reconnects nobody, and a client that was held across its election has a secret password.
+            // That leader reconnects no client, and one that was held across its election has a secret password.
             (State::Following(learner), PasswordNews::Rollback(true)) if !learner.leader_sends_passwords() => {
                 self.clients.with(ctx, Front::renew_passwords);
             }

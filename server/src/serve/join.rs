@@ -35,7 +35,7 @@ impl Join {
             match event {
                 // Until now the list may have been wrong, and the directory could still be another server's.
                 Event::Join(JoinEvent::Founded(_) | JoinEvent::Adopted(_)) => {
-                    // The id is no secret, and the commands that other users run with zoo.cfg read it.
+                    // The id is not secret, and the commands that other users run with zoo.cfg read it.
                     let open = |()| fs::set_permissions(&my_id, Permissions::from_mode(0o644));
                     if let Err(e) = dynamic::replace(&my_id, format!("{sid}\n").as_bytes()).and_then(open) {
                         warn!("cannot record this server's id: {e}");

@@ -68,7 +68,7 @@ impl Script {
             // Open a second connection with another client's session.
             "resume" => {
                 let (session, peer) = (self.session(args.word(1)), w.server(args.word(0)).peer.as_ref());
-                // For a session that nobody has, the password is the one that the server would have given out.
+                // An unknown session gets the password that the server would have issued.
                 let unused = || peer.expect("the server runs").session_password(session);
                 let password = self.clients.get(args.word(1)).map_or_else(unused, |owner| owner.password);
                 self.clients.insert(name.into(), Client { session: session.0, password, ..Client::default() });

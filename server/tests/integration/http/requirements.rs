@@ -87,8 +87,8 @@ fn every_route_has_the_requirement_that_the_manual_gives_it() {
         for (caller, server, headers, refused_from) in [
             ("a page of another site", &open, "Origin: http://other.example\r\n", "probe"),
             ("a rebound name", &open, "Host: other.example\r\n", "status"),
-            ("nobody, where logins are enforced", &enforcing, "", "paths"),
-            ("nobody", &open, "", if writes_znodes { "change" } else { "administrator" }),
+            ("anonymous, where logins are enforced", &enforcing, "", "paths"),
+            ("anonymous", &open, "", if writes_znodes { "change" } else { "administrator" }),
             ("a guest", &open, GUEST, "administrator"),
             ("an administrator", &open, OPS, "super user"),
             ("the super user", &open, SUPER, "word"),
