@@ -116,10 +116,11 @@ impl Shared {
     pub(super) fn command_of_others<T: DeserializeOwned + Send>(
         &self,
         commands: &[&str],
+        login: Option<&str>,
         response_max: u64,
     ) -> ApiResult<Vec<(Sid, T)>> {
         let ask = |member: &Member| {
-            commands.iter().find_map(|name| Some((member.sid, self.command_of(member, name, None, response_max)?)))
+            commands.iter().find_map(|name| Some((member.sid, self.command_of(member, name, login, response_max)?)))
         };
         Ok(in_parallel(&self.others()?, ask).into_iter().flatten().collect())
     }

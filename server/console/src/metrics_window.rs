@@ -218,7 +218,7 @@ pub(super) fn last_hour(shared: &Shared, request: &Request) -> ApiResult {
 pub(super) fn hour(shared: &Shared, request: &Request) -> ApiResult {
     let own = local_report(shared, request)?;
     let command = format!("last_hour?last={}", request.number("last")?.unwrap_or(POINTS_PER_HOUR));
-    let others = shared.command_of_others::<MetricsReport>(&[&command], RESPONSE_MAX)?;
+    let others = shared.command_of_others::<MetricsReport>(&[&command], None, RESPONSE_MAX)?;
     // A guessed address may lead to another member.
     let others = others.into_iter().filter(|(sid, report)| report.server.is_none_or(|server| server == *sid));
     let others = others.map(|(sid, mut report)| {

@@ -184,7 +184,7 @@ pub(super) fn recipes(shared: &Shared, caller: &Caller, _: &Request) -> ApiResul
     paths.extend(stats.paths().cloned());
     paths.sort_unstable();
     paths.dedup();
-    let owners = Owners::new(shared)?;
+    let owners = Owners::new(shared, caller)?;
     let mut all = Vec::new();
     for some in paths.chunks(DESCRIBE_BATCH_SIZE) {
         let some = some.to_vec();

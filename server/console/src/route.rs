@@ -74,7 +74,7 @@ impl ConsoleHandler for Routes {
     fn command(&self, name: &str, Exchange { request, caller, upload, .. }: Exchange<'_>) -> Response {
         let shared = &*self.0;
         let answer = match name {
-            "clients" => sessions::clients(shared),
+            "clients" => sessions::clients(shared, &caller),
             "condition" => status::condition(shared),
             "last_hour" => metrics_window::last_hour(shared, &request),
             "may_stop" => cluster_status::may_stop(shared, &request),

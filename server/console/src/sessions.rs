@@ -76,6 +76,13 @@ pub(super) fn user(ids: &[Id<'_>]) -> String {
     characters.take(USER_MAX).collect()
 }
 
+/// Only administrators learn who is logged in, because a user's name is half of a password.
+fn hide_users<'a>(connections: impl Iterator<Item = &'a mut Connection>, shared: &Shared, caller: &Caller) {
+    if !caller.is_administrator(&shared.config) {
+        connections.for_each(|connection| connection.user = None);
+    }
+}
+
 /// Converts a count for a period of `ms` to a rate per second, with one decimal place.
 pub(super) fn per_second(count: u64, ms: Millis) -> f64 {
     (count as f64 * 10_000.0 / ms.max(1) as f64).round() / 10.0
@@ -91,6 +98,8 @@ struct SessionActivity {
     connections: BTreeMap<SessionId, Connection>,
     /// The idle time in ms of each session that the leader has not heard from for over half its timeout.
     silent: BTreeMap<SessionId, Millis>,
+    /// Whether the other members were asked with an administrator's password, so that they name the users.
+    has_login: bool,
 }
 
 /// One entry in the response to the admin command `connections`.
@@ -159,17 +168,16 @@ impl SessionActivity {
     }
 }
 
-fn remote_activity(shared: &Shared) -> ApiResult<Arc<SessionActivity>> {
-    if let Some((_, _, known)) = shared
-        .remote_sessions()
-        .0
-        .as_ref()
-        .filter(|(at, took, _)| at.elapsed() < CACHE_TTL.max(*took * CACHE_TIME_FACTOR))
+fn remote_activity(shared: &Shared, caller: &Caller) -> ApiResult<Arc<SessionActivity>> {
+    let login = caller.login.as_ref().filter(|_| caller.is_administrator(&shared.config)).map(|login| &*login.auth);
+    if let Some((at, took, known)) = &shared.remote_sessions().0
+        && at.elapsed() < CACHE_TTL.max(*took * CACHE_TIME_FACTOR)
+        && (known.has_login || login.is_none())
     {
         return Ok(Arc::clone(known));
     }
-    let (began, mut known) = (Instant::now(), SessionActivity::default());
-    for (server, report) in shared.command_of_others::<ConnectionReport>(&["clients", "connections"], RESPONSE_MAX)? {
+    let (began, mut known) = (Instant::now(), SessionActivity { has_login: login.is_some(), ..Default::default() });
+    for (server, report) in shared.command_of_others(&["clients", "connections"], login, RESPONSE_MAX)? {
         known.add(server, report);
     }
     let earlier = shared.remote_sessions().0.clone();
@@ -221,26 +229,29 @@ fn local_activity(source: &PeerStatusProvider<'_>) -> SessionActivity {
 pub(super) struct Owners {
     here: SessionActivity,
     elsewhere: Arc<SessionActivity>,
+    shows_users: bool,
 }
 
 impl Owners {
-    pub(super) fn new(shared: &Shared) -> ApiResult<Self> {
-        Ok(Self { elsewhere: remote_activity(shared)?, here: shared.query(local_activity)? })
+    pub(super) fn new(shared: &Shared, caller: &Caller) -> ApiResult<Self> {
+        let shows_users = caller.is_administrator(&shared.config);
+        Ok(Self { elsewhere: remote_activity(shared, caller)?, here: shared.query(local_activity)?, shows_users })
     }
     pub(super) fn annotate(&self, owner: &mut Value) {
         let Some(id) = owner["session"].as_str().and_then(session_id) else { return };
         let found = self.here.connections.get(&id).or_else(|| self.elsewhere.connections.get(&id));
         if let Some(connection) = found {
             owner["remote"] = connection.remote.as_str().into();
-            owner["user"] = connection.user.as_deref().into();
+            owner["user"] = connection.user.as_deref().filter(|_| self.shows_users).into();
         }
     }
 }
 
 /// Handles `GET /commands/clients`, which reports this server's connections to the consoles of other members.
-pub(super) fn clients(shared: &Shared) -> ApiResult {
+pub(super) fn clients(shared: &Shared, caller: &Caller) -> ApiResult {
     let _collecting = lock(&shared.collecting_sessions);
-    let known = shared.query(local_activity)?;
+    let mut known = shared.query(local_activity)?;
+    hide_users(known.connections.values_mut(), shared, caller);
     let report = ConnectionReport::Clients {
         clients: known.connections.into_iter().map(|(id, one)| (id.0, one)).collect(),
         silent: known.silent.into_iter().map(|(id, ms)| (id.0, ms)).collect(),
@@ -321,14 +332,15 @@ fn matches_filter(s: &Session, word: &str) -> bool {
 
 /// Handles `GET sessions`: returns one page of sessions or, with `id=`, one session with its ephemeral paths.
 pub(super) fn sessions(shared: &Shared, caller: &Caller, request: &Request) -> ApiResult {
-    let elsewhere = remote_activity(shared)?;
+    let elsewhere = remote_activity(shared, caller)?;
     let others_age_ms = shared.remote_sessions().0.as_ref().map(|(at, ..)| at.elapsed().as_millis() as u64);
     // Taken only now, because the other members need their own locks to answer.
     let _collecting = lock(&shared.collecting_sessions);
     if let Some(id) = session_of(request)? {
         let find = move |view: &TreeView<'_>| Ok(list(view, Some(id), &[], &elsewhere).pop());
         let found = shared.view(caller, find)?;
-        let found = found.ok_or_else(|| ApiError::new(404, format!("session {id} does not exist or has ended")))?;
+        let mut found = found.ok_or_else(|| ApiError::new(404, format!("session {id} does not exist or has ended")))?;
+        hide_users(found.connection.iter_mut(), shared, caller);
         let mut body = row(&found);
         body["others_age_ms"] = others_age_ms.into();
         return Ok(ApiResponse::json(&body));
@@ -338,6 +350,7 @@ pub(super) fn sessions(shared: &Shared, caller: &Caller, request: &Request) -> A
     let read =
         move |view: &TreeView<'_>| Ok((view.zxid(), view.source.now.wall_ms, list(view, None, &words, &elsewhere)));
     let (zxid, at, mut all) = shared.view(caller, read)?;
+    hide_users(all.iter_mut().filter_map(|s| s.connection.as_mut()), shared, caller);
     let total = all.len();
     all.retain(|s| filter.split_whitespace().all(|word| matches_filter(s, word)));
     let silent = |s: &Session| s.silent.map(|ms| ms * 1000 / s.timeout.max(1));

@@ -122,7 +122,10 @@ pub(super) fn top(shared: &Shared, caller: &Caller, request: &Request) -> ApiRes
     };
     let limit = request.number("limit")?.unwrap_or(CLIENTS_MAX).min(CLIENTS_MAX);
     let ids = Arc::clone(&caller.ids);
-    let report = shared.query(move |source| report(source, Viewer::new(source.peer, &ids), rank, limit))?;
+    let mut report = shared.query(move |source| report(source, Viewer::new(source.peer, &ids), rank, limit))?;
+    if !caller.is_administrator(&shared.config) {
+        report.clients.iter_mut().for_each(|client| client.user.clear());
+    }
     let fields = serde_json::to_value(report).unwrap_or_default();
     Ok(ApiResponse::new(JSON, format_response("top", &fields, None).into_bytes()))
 }

@@ -29,7 +29,7 @@ CALLERS = ("", "Authorization: digest eve:anything\r\n", "Authorization: ip\r\n"
 
 def plant(address: str) -> KazooClient:
     """Writes secrets into protected, overwritten and deleted znodes. Returns their owner."""
-    owner = KazooClient(address, auth_data=[("digest", f"app:{MARK}-login")])
+    owner = KazooClient(address, auth_data=[("digest", f"{MARK}-user:{MARK}-login")])
     owner.start()
     owner.create("/vault", f"{MARK}-protected".encode(), acl=CREATOR_ALL_ACL)
     owner.create(PATHS[2], ephemeral=True, acl=CREATOR_ALL_ACL)
@@ -97,6 +97,9 @@ def search(
     check(any("public" in text for text in seen.values()), "the search reads nothing")
     host, _, client_port = address.partition(":")
     check(not can_take_over(int(client_port), owner.client_id[0], host), "a stranger gets the session")
+    owner.set_acls("/", CREATOR_ALL_ACL)
+    owner.create(f"/{MARK}-top", acl=CREATOR_ALL_ACL)
+    seen |= {f"{where} beside a closed root": text for where, text in responses(address, ports)}
     restart()
     owner.stop()
     for file in open_files(directory):

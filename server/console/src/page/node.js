@@ -140,7 +140,7 @@ function aside(info) {
 function facts(info) {
   const { owner, path } = info;
   const time = (at) => h('p', { title: when(at) }, ago(at));
-  const client = ({ connection }) => h('p.dim', connection ? `${connection.user || 'anonymous'} at ${connection.remote}, on s${connection.server}` : 'no connection reported');
+  const client = ({ connection }) => h('p.dim', connection ? `${connection.user === '' ? 'anonymous' : connection.user ?? 'a client'} at ${connection.remote}, on s${connection.server}` : 'no connection reported');
   return [
     owner?.session && [h('h2', 'Ephemeral owner'), h('p', h('a.mono', { href: '#/sessions/' + owner.session }, owner.session)), whenKnown(know('sessions', { id: owner.session }, { pace: 2000 }), client)],
     owner?.container && [h('h2', 'Container'), h('p', 'Deleted when its last child is deleted.')],

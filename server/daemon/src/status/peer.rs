@@ -31,6 +31,7 @@ use crate::status::{
     Connection, ConnectionSession, DirSizes, ExpiryBucket, Gauges, Latency, LeaderGauges, Overview, Sessions, Sizes,
     StatusProvider, TLS_HANDSHAKE_GAUGE, UNIFIED_PORT_GAUGES, WatchTotals,
 };
+use crate::visibility::Viewer;
 
 /// The listings that are being sent may take 1/N of the memory limit, plus one listing.
 const LISTINGS_DIVISOR: u64 = 8;
@@ -265,6 +266,8 @@ impl StatusProvider for PeerStatusProvider<'_> {
         let serves_observers = peer.config().observer_port.is_some();
         // ZooKeeper does not count a response's length prefix. -1 stands for no response.
         let size = |frame: i64| (frame - 4).max(-1);
+        // Metrics need no login, so they name only what anyone could list.
+        let is_root_open = Viewer::new(peer, &[]).is_listed("/", "/any");
         let mut gauges = Gauges {
             ephemerals: peer.tree().ephemeral_count() as u64,
             global_sessions: view.global_sessions as u64,
@@ -309,8 +312,8 @@ impl StatusProvider for PeerStatusProvider<'_> {
                 (Advanced::Updatelatency, stats.updates),
                 (Advanced::QuorumAckLatency, broadcast.quorum_ack),
             ],
-            quotas: quotas(peer.tree(), &view),
-            usage: usage(peer.front().usage(), &view),
+            quotas: if is_root_open { quotas(peer.tree(), &view) } else { Vec::new() },
+            usage: usage(if is_root_open { peer.front().usage() } else { &[] }, &view),
             drop_probability: f64::from(peer.front().drop_ppm()) / 1e6,
             uptime_ms: self.now.mono_ms - self.leading_since,
             quorum_size: (view.role != Role::Standalone).then_some(view.voters as u64),
