@@ -173,7 +173,7 @@ impl Disk {
             steps.extend(write_state(&self.state));
         }
         if self.cfg.ensemble.is_some() {
-            let files = EpochFiles::of(&r.small);
+            let files = EpochFiles::of(r);
             let accepted_differs = files.accepted != EpochValue::Good(self.state.accepted);
             let current_differs = files.current != EpochValue::Good(self.state.current);
             if accepted_differs || current_differs {

@@ -112,7 +112,7 @@ pub(super) fn decide(findings: Findings<'_>, cfg: &PeerConfig, wall_ms: Millis) 
 /// member's log reaches an epoch that neither accounts for.
 fn take_epochs(state: &mut StateRecord, read: &Recovery, last: Zxid, is_member: bool) -> Option<String> {
     let epoch = last.epoch().max(0);
-    let known = read.current.map(|current| EpochFiles::of(&read.small).intent.at_least(current));
+    let known = read.current.map(|current| EpochFiles::of(read).intent.at_least(current));
     let is_beyond = is_member && known.is_some_and(|known| epoch > known);
     state.current = read.current.filter(|current| is_beyond || *current > epoch).unwrap_or(epoch);
     state.accepted = state.accepted.max(state.current).max(epoch);

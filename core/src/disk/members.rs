@@ -14,7 +14,7 @@ use crate::disk::epochs::{remove, replace};
 use crate::disk::files::{name, side};
 use crate::disk::frame::{frame_versioned, unframe_versioned};
 use crate::disk::io::{Io, Job, Task, TaskOutcome};
-use crate::disk::recover::{Recovery, SmallFile, small};
+use crate::disk::recover::Recovery;
 use crate::event::{DiskOp, Lane, Outbox};
 use crate::jute::Put as _;
 use crate::lineage::{Identity, put_identity, read_identity};
@@ -104,16 +104,13 @@ impl Disk {
 
     /// Reads `quorate/members` during recovery.
     pub(super) fn read_unlogged_members(&mut self, r: &mut Recovery, io: &mut Io<'_>) {
-        let members = match &r.small[small::MEMBERS] {
-            SmallFile::Absent => return self.members = None,
+        let Some(file) = r.small(name::MEMBERS) else { return self.members = None };
+        if !r.origin.is_described() {
             // The file describes another history, or ZooKeeper's own files have superseded it.
-            _ if !r.origin.is_described() => {
-                io.op(Lane::Bulk, DiskOp::Unlink(side(name::MEMBERS)), Job::Unawaited);
-                return self.members = None;
-            }
-            SmallFile::Bytes(bytes) => UnloggedMembers::decode(bytes),
-            SmallFile::Unreadable => None,
-        };
+            io.op(Lane::Bulk, DiskOp::Unlink(side(name::MEMBERS)), Job::Unawaited);
+            return self.members = None;
+        }
+        let members = UnloggedMembers::decode(file);
         if members.is_none() {
             self.provenance.stand_in_for_members();
             r.untrusted = Some("the file quorate/members is corrupt".into());

@@ -25,7 +25,7 @@ impl Disk {
     pub(super) fn correct_snapshot_name(&mut self, r: &Recovery, i: usize, is_exact: bool, io: &mut Io<'_>) -> bool {
         let snap = &self.files.snaps[i];
         let is_alone = self.files.logs.is_empty() && r.unread.is_empty();
-        let has_epoch_file = EpochFiles::of(&r.small).current != EpochValue::Absent;
+        let has_epoch_file = EpochFiles::of(r).current != EpochValue::Absent;
         let is_restored = snap.zxid == Zxid::ZERO || (is_exact && !has_epoch_file);
         if snap.end <= snap.zxid || !is_alone || !is_restored {
             return false;

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::disk::epoch_ends::EpochEnds;
 use crate::disk::files::name;
 use crate::disk::reconcile::{EpochDifference, EpochFiles, EpochValue, UnknownEpoch, reconcile};
-use crate::disk::recover::{Recovery, SmallFile, small};
+use crate::disk::recover::Recovery;
 use crate::disk::state::{StateRecord, Trust};
 use crate::disk::watermark::{self, Mark};
 use crate::disk::{Disk, DiskEvent};
@@ -41,10 +41,8 @@ impl Disk {
     /// cannot be determined.
     pub(super) fn read_origin(&mut self, r: &mut Recovery) -> Result<(), Halt> {
         let record = self.read_record(r);
-        if let SmallFile::Bytes(bytes) = &r.small[small::WATERMARK] {
-            r.mark = watermark::read(bytes);
-        }
-        let files = EpochFiles::of(&r.small);
+        r.mark = r.small(name::WATERMARK).and_then(watermark::read);
+        let files = EpochFiles::of(r);
         let difference = r.record.map(|record| files.compare_with(&record));
         let had_history = record.shows_history() || r.mark.is_some_and(|slot| slot.mark.zxid > Zxid::ZERO);
         r.origin = match difference {
@@ -66,49 +64,34 @@ impl Disk {
 
     /// Returns the state record, or a substitute if it is missing or unreadable.
     fn read_record(&mut self, r: &mut Recovery) -> StateRecord {
-        let file = &r.small[small::STATE];
-        r.record = if let SmallFile::Bytes(bytes) = file { StateRecord::decode(bytes) } else { None };
-        if let Some(record) = r.record {
-            return record;
+        r.record = r.small(name::STATE).and_then(StateRecord::decode);
+        let Some(file) = r.small(name::STATE).filter(|_| r.record.is_none()) else {
+            return r.record.unwrap_or_default();
+        };
+        if StateRecord::is_newer(file) {
+            let text = "quorate/state was written by a newer version of Quorate, so ZooKeeper's epoch files are used \
+                 instead. Until it has synced with a leader, this server counts towards a quorum only if all voters \
+                 are present";
+            self.late.push(DiskEvent::Warning(text.into()));
+            let trust = if self.is_standalone() { Trust::Unknown } else { Trust::Doubtful };
+            return StateRecord { trust, ..StateRecord::default() };
         }
-        match file {
-            SmallFile::Absent => StateRecord::default(),
-            SmallFile::Bytes(bytes) if StateRecord::is_newer(bytes) => {
-                let text = "quorate/state was written by a newer version of Quorate, so ZooKeeper's epoch files are used \
-                     instead. Until it has synced with a leader, this server counts towards a quorum only if all \
-                     voters are present";
-                self.late.push(DiskEvent::Warning(text.into()));
-                StateRecord {
-                    trust: if self.is_standalone() { Trust::Unknown } else { Trust::Doubtful },
-                    ..StateRecord::default()
-                }
-            }
-            SmallFile::Bytes(_) | SmallFile::Unreadable => {
-                self.late.push(DiskEvent::Warning(
-                    "quorate/state is corrupt, so ZooKeeper's epoch files are used instead".into(),
-                ));
-                if !self.is_standalone() {
-                    // The record may have stated that acknowledged transactions are missing, or from which zxid the log
-                    // is complete.
-                    let text = "quorate/state is unreadable, so this server cannot tell whether its history is complete. \
-                         If so many servers report this that no leader is elected, remove that file to make a \
-                         server trust its data; any transactions it has lost then stay lost";
-                    r.untrusted = Some(text.into());
-                    plant!(self.cfg.mutants, UnreadableTrustCountsAsTrust => r.untrusted = None);
-                }
-                StateRecord::default()
-            }
+        let text = "quorate/state is corrupt, so ZooKeeper's epoch files are used instead";
+        self.late.push(DiskEvent::Warning(text.into()));
+        if !self.is_standalone() {
+            // The record may have stated that acknowledged transactions are missing, or from which zxid the log is
+            // complete.
+            let text = "quorate/state is unreadable, so this server cannot tell whether its history is complete. If \
+                 so many servers report this that no leader is elected, remove that file to make a server trust its \
+                 data; any transactions it has lost then stay lost";
+            r.untrusted = Some(text.into());
+            plant!(self.cfg.mutants, UnreadableTrustCountsAsTrust => r.untrusted = None);
         }
+        StateRecord::default()
     }
 
     /// Determines one epoch from its file, its temporary file and the state record; see [`reconcile`].
-    fn read_epoch(
-        &mut self,
-        name: &str,
-        file: EpochValue,
-        tmp: EpochValue,
-        record: EpochValue,
-    ) -> Result<Option<Epoch>, Halt> {
+    fn read_epoch(&mut self, name: &str, [file, tmp, record]: [EpochValue; 3]) -> Result<Option<Epoch>, Halt> {
         if let (EpochValue::Bad, EpochValue::Good(recorded)) = (file, record) {
             let text = format!("{name} is corrupt; using the epoch {recorded} from quorate/state");
             self.late.push(DiskEvent::Warning(text));
@@ -129,15 +112,12 @@ impl Disk {
         record: StateRecord,
         difference: Option<EpochDifference>,
     ) -> Result<(), Halt> {
-        let recorded = |epoch: Epoch| match (r.record, &r.small[small::STATE]) {
-            (Some(_), _) => EpochValue::Good(epoch),
-            (None, SmallFile::Absent) => EpochValue::Absent,
-            (None, _) => EpochValue::Bad,
-        };
-        let (files, written) = (EpochFiles::of(&r.small), record.current);
+        let unrecorded = if r.small(name::STATE).is_some() { EpochValue::Bad } else { EpochValue::Absent };
+        let recorded = |epoch: Epoch| if r.record.is_some() { EpochValue::Good(epoch) } else { unrecorded };
+        let (files, written) = (EpochFiles::of(r), record.current);
         let mut accepted =
-            self.read_epoch(name::ACCEPTED, files.accepted, files.accepted_tmp, recorded(record.accepted))?;
-        r.current = self.read_epoch(name::CURRENT, files.current, EpochValue::Absent, recorded(written))?;
+            self.read_epoch(name::ACCEPTED, [files.accepted, files.accepted_tmp, recorded(record.accepted)])?;
+        r.current = self.read_epoch(name::CURRENT, [files.current, EpochValue::Absent, recorded(written)])?;
         match (difference, accepted.zip(r.current)) {
             (Some(EpochDifference::AboveAccepted { current, accepted }), _) => {
                 self.late.push(DiskEvent::Warning(format!(

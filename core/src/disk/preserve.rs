@@ -34,7 +34,7 @@ impl SnapFile {
     }
 }
 
-/// The reason why a set of files is kept. It forms the last part of the set's name.
+/// The reason why a set of files is kept. In lower case, it forms the last part of the set's name.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) enum KeptBecause {
     /// The leader could not prove that it has the committed transactions, but nothing suggests that it lacks them.
@@ -54,21 +54,9 @@ pub(crate) enum KeptBecause {
 }
 
 impl KeptBecause {
-    const fn suffix(self) -> &'static str {
-        match self {
-            Self::Unverified => "unverified",
-            Self::Unrelated => "unrelated",
-            Self::Forced => "forced",
-            Self::Resolved => "resolved",
-            Self::Torn => "torn",
-            Self::Repaired => "repaired",
-            Self::Diverged => "diverged",
-        }
-    }
-
     /// Returns the name for a set that is created at `wall_ms` from a history that ends at `last`.
     pub(crate) fn set_name(self, wall_ms: Millis, last: Zxid) -> Arc<str> {
-        format!("{wall_ms}-{:x}-{}", last.0, self.suffix()).into()
+        format!("{wall_ms}-{:x}-{self:?}", last.0).to_lowercase().into()
     }
 }
 
@@ -77,7 +65,7 @@ impl KeptBecause {
 pub fn purgeable_since(set: &str) -> Option<Millis> {
     let (time, rest) = set.split_once('-')?;
     let (_, reason) = rest.split_once('-')?;
-    time.parse().ok().filter(|_| reason == KeptBecause::Unverified.suffix())
+    time.parse().ok().filter(|_| reason == "unverified")
 }
 
 impl Disk {

@@ -15,7 +15,7 @@ use crate::disk::files::{name, side};
 use crate::disk::frame::{frame_versioned, unframe_versioned};
 use crate::disk::io::{Io, Job};
 use crate::disk::lineage::SnapshotId;
-use crate::disk::recover::{Recovery, SmallFile, small};
+use crate::disk::recover::Recovery;
 use crate::event::{Dir, DiskOp, Lane, Outbox};
 use crate::ids::{Millis, Position, Zxid};
 use crate::jute::Put as _;
@@ -110,10 +110,7 @@ impl ProvenanceFile {
 impl Disk {
     /// Reads the file during recovery, before a snapshot is loaded.
     pub(super) fn read_provenance(&mut self, r: &Recovery) {
-        let mut stored = match &r.small[small::PROVENANCE] {
-            SmallFile::Bytes(bytes) => Stored::decode(bytes),
-            SmallFile::Absent | SmallFile::Unreadable => None,
-        };
+        let mut stored = r.small(name::PROVENANCE).and_then(Stored::decode);
         let own_ids =
             r.record.map(|record| record.ids).filter(|ids| stored.as_ref().is_some_and(|s| s.ids.contains(ids)));
         if let Some((stored, ids)) = stored.as_mut().zip(own_ids) {

@@ -2,7 +2,8 @@
 //! module performs no I/O.
 
 use crate::disk::epochs::parse;
-use crate::disk::recover::{SmallFile, small};
+use crate::disk::files::name;
+use crate::disk::recover::Recovery;
 use crate::disk::state::StateRecord;
 use crate::ids::Epoch;
 
@@ -15,14 +16,6 @@ pub(super) enum EpochValue {
 }
 
 impl EpochValue {
-    fn of(file: &SmallFile) -> Self {
-        match file {
-            SmallFile::Absent => Self::Absent,
-            SmallFile::Unreadable => Self::Bad,
-            SmallFile::Bytes(bytes) => parse(bytes).map_or(Self::Bad, Self::Good),
-        }
-    }
-
     pub(super) fn epoch(self) -> Option<Epoch> {
         if let Self::Good(epoch) = self { Some(epoch) } else { None }
     }
@@ -45,14 +38,12 @@ pub(super) struct EpochFiles {
 }
 
 impl EpochFiles {
-    pub(super) fn of(files: &[SmallFile]) -> Self {
-        let source = |at: usize| EpochValue::of(&files[at]);
-        Self {
-            accepted: source(small::ACCEPTED),
-            accepted_tmp: source(small::ACCEPTED_TMP),
-            current: source(small::CURRENT),
-            intent: source(small::CURRENT_TMP),
-        }
+    pub(super) fn of(r: &Recovery) -> Self {
+        let read =
+            |name| r.small(name).map_or(EpochValue::Absent, |f| parse(f).map_or(EpochValue::Bad, EpochValue::Good));
+        let [accepted, accepted_tmp, current, intent] =
+            [name::ACCEPTED, name::ACCEPTED_TMP, name::CURRENT, name::CURRENT_TMP].map(read);
+        Self { accepted, accepted_tmp, current, intent }
     }
 
     /// Returns how the epoch files are ahead of an intact state record. This server makes the record durable before it

@@ -12,9 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::disk::decide::Refusal;
 use crate::disk::epochs::Epochs;
-use crate::disk::files::{
-    RENAMED, data, name, parse_incoming_log_name, renamed_log, renamed_snapshot, side, snapshot_name,
-};
+use crate::disk::files::{RENAMED, data, name, parse_incoming_log_name, renamed_log, renamed_snapshot, snapshot_name};
 use crate::disk::io::{Ctx, Io, Job, LogJob, Task, TaskOutcome};
 use crate::disk::log_end::EndSearch;
 use crate::disk::origin::Origin;
@@ -43,52 +41,28 @@ const NO_FILES: &str =
 const RETRY_MS: Millis = 5000;
 const DIRS: [Dir; 4] = [Dir::Data, Dir::Log, Dir::Side, Dir::Base];
 
-/// The indices of the small metadata files in `Recovery::small`.
-pub(super) mod small {
-    pub(in crate::disk) const ACCEPTED: usize = 0;
-    pub(in crate::disk) const ACCEPTED_TMP: usize = 1;
-    pub(in crate::disk) const CURRENT: usize = 2;
-    pub(in crate::disk) const CURRENT_TMP: usize = 3;
-    pub(in crate::disk) const STATE: usize = 4;
-    pub(in crate::disk) const WATERMARK: usize = 5;
-    pub(in crate::disk) const LINEAGE: usize = 6;
-    pub(in crate::disk) const RESOLUTION: usize = 7;
-    pub(in crate::disk) const MEMBERS: usize = 8;
-    pub(in crate::disk) const PROVENANCE: usize = 9;
-    pub(in crate::disk) const COUNT: usize = 10;
-}
-
-fn small_files() -> [FileName; small::COUNT] {
-    [
-        data(name::ACCEPTED),
-        data(name::ACCEPTED_TMP),
-        data(name::CURRENT),
-        data(name::CURRENT_TMP),
-        side(name::STATE),
-        side(name::WATERMARK),
-        side(name::LINEAGE),
-        side(name::RESOLUTION),
-        side(name::MEMBERS),
-        side(name::PROVENANCE),
-    ]
-}
+/// The small metadata files, in the order of `Recovery::small`.
+const SMALL_FILES: [(Dir, &str); 10] = [
+    (Dir::Data, name::ACCEPTED),
+    (Dir::Data, name::ACCEPTED_TMP),
+    (Dir::Data, name::CURRENT),
+    (Dir::Data, name::CURRENT_TMP),
+    (Dir::Side, name::STATE),
+    (Dir::Side, name::WATERMARK),
+    (Dir::Side, name::LINEAGE),
+    (Dir::Side, name::RESOLUTION),
+    (Dir::Side, name::MEMBERS),
+    (Dir::Side, name::PROVENANCE),
+];
 
 fn read_small_file(i: usize, io: &mut Io<'_>) {
-    let max = if i == small::MEMBERS { super::members::FILE_MAX } else { SMALL_MAX };
-    io.op(Lane::Bulk, DiskOp::ReadRange(small_files()[i].clone(), 0, max), Job::Small(i));
+    let (dir, name) = SMALL_FILES[i];
+    let max = if name == name::MEMBERS { super::members::FILE_MAX } else { SMALL_MAX };
+    io.op(Lane::Bulk, DiskOp::ReadRange(FileName::new(dir, name), 0, max), Job::Small(i));
 }
 
 fn missing_snapshot_message(log_start: Zxid) -> String {
     format!("snapshot {log_start} or a later one is missing, and the log before that zxid no longer exists")
-}
-
-/// The result of reading a small metadata file.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) enum SmallFile {
-    #[default]
-    Absent,
-    Bytes(Bytes),
-    Unreadable,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -122,7 +96,8 @@ pub(super) struct Recovery {
     pub(super) step: Step,
     /// The names and lengths of the files, by [`Dir`].
     lists: [Vec<(String, u64)>; DIRS.len()],
-    pub(super) small: [SmallFile; small::COUNT],
+    /// The contents of each small file that exists. One that cannot be read is empty, which no format accepts.
+    small: [Option<Bytes>; SMALL_FILES.len()],
     tries: u32,
     waiting: usize,
     /// The state record (`quorate/state`), if it is intact.
@@ -155,6 +130,10 @@ pub(super) struct Recovery {
 }
 
 impl Recovery {
+    pub(super) fn small(&self, name: &str) -> Option<&[u8]> {
+        self.small[SMALL_FILES.iter().position(|file| file.1 == name)?].as_deref()
+    }
+
     /// Returns the watermark, if it is about these files.
     fn own_mark(&self) -> Option<Mark> {
         self.mark.map(|slot| slot.mark).filter(|_| self.origin.is_described())
@@ -214,8 +193,8 @@ impl Disk {
         }
         self.files.set_snaps(&r.lists[Dir::Data as usize]);
         self.files.set_logs(&r.lists[Dir::Log as usize]);
-        for (i, file) in small_files().into_iter().enumerate() {
-            if r.has(file.dir, &file.name) {
+        for (i, (dir, name)) in SMALL_FILES.into_iter().enumerate() {
+            if r.has(dir, name) {
                 r.waiting += 1;
                 read_small_file(i, &mut ctx.io);
             }
@@ -231,16 +210,14 @@ impl Disk {
         result: Result<DiskReply, DiskError>,
         ctx: &mut Ctx<'_>,
     ) -> Result<(), Halt> {
-        r.small[i] = match result {
-            Ok(DiskReply::Data(bytes)) => SmallFile::Bytes(bytes),
-            Err(DiskError::NotFound) => SmallFile::Absent,
+        r.small[i] = match super::into_bytes(result) {
+            Err(DiskError::NotFound) => None,
             Err(_) if r.tries < SMALL_TRIES => {
                 r.tries += 1;
                 read_small_file(i, &mut ctx.io);
                 return Ok(());
             }
-            Err(_) => SmallFile::Unreadable,
-            Ok(_) => unreachable!("a read must complete with data"),
+            read => Some(read.unwrap_or_default()),
         };
         r.waiting -= 1;
         if r.waiting == 0 { self.on_metadata_read(r, ctx) } else { Ok(()) }
@@ -431,9 +408,8 @@ impl Disk {
             );
             self.late.push(DiskEvent::Warning(text));
         }
-        let (end, file) =
-            (snap.end, if let SmallFile::Bytes(file) = &r.small[small::LINEAGE] { Some(&file[..]) } else { None });
-        ctx.sink.snapshot_lineage(self.read_lineage(file, (zxid, digest)), end);
+        let end = snap.end;
+        ctx.sink.snapshot_lineage(self.read_lineage(r.small(name::LINEAGE), (zxid, digest)), end);
         r.base = Some(i);
         // A restored copy has the log that the record says was purged.
         let has_log = self.files.logs.first().is_some_and(|log| log.first <= r.log_start);

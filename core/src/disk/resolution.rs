@@ -15,7 +15,7 @@ use crate::disk::files::{LogPosition, data, name, renamed_snapshot, side};
 use crate::disk::frame::{frame_versioned, unframe_versioned};
 use crate::disk::io::{Io, Task, TaskOutcome};
 use crate::disk::preserve::{KeptBecause, keep_unreadable};
-use crate::disk::recover::{Recovery, SmallFile, small};
+use crate::disk::recover::Recovery;
 use crate::disk::scan::Verdict;
 use crate::disk::state::{StateRecord, Trust};
 use crate::disk::watermark::Mark;
@@ -110,11 +110,7 @@ impl Disk {
 
     /// Reads `quorate/resolution`. Returns whether the history is being set aside, after which recovery starts again.
     pub(super) fn read_resolution(&mut self, r: &mut Recovery, io: &mut Io<'_>) -> bool {
-        self.resolution = match &r.small[small::RESOLUTION] {
-            SmallFile::Absent => None,
-            SmallFile::Bytes(bytes) => decode(bytes).or(Some(Stored::Unreadable)),
-            SmallFile::Unreadable => Some(Stored::Unreadable),
-        };
+        self.resolution = r.small(name::RESOLUTION).map(|bytes| decode(bytes).unwrap_or(Stored::Unreadable));
         if self.is_standalone() {
             // It has no other server to follow. Its log shows every gap, because it stays in one epoch.
             self.resolution.take_if(|stored| *stored != Stored::Pending(Resolution::Keep));

@@ -10,19 +10,19 @@ use crate::disk::frame::{frame_versioned, unframe};
 use crate::ids::{Epoch, Millis, Zxid};
 use crate::jute::Put as _;
 
-/// How far this server trusts its own disk. The level persists across restarts.
+/// How far this server trusts its own disk. The file has the number of the level.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(super) enum Trust {
     /// No trust level has been recorded.
     #[default]
-    Unknown,
+    Unknown = 0,
     /// The history is trusted, even if it is empty.
-    Trusted,
+    Trusted = 1,
     /// Acknowledged transactions may be missing, for example after a torn tail was truncated, and this server has not
     /// synced with a leader since.
-    Doubtful,
+    Doubtful = 2,
     /// Durable data was found missing or corrupt, and this server has not synced with a leader since.
-    Damaged,
+    Damaged = 3,
 }
 
 /// An unfinished installation of a snapshot received from the leader. Recovery completes it after a crash.
@@ -72,12 +72,7 @@ impl StateRecord {
         frame_versioned(MAGIC, VERSION, |out| {
             out.put_i64(self.accepted);
             out.put_i64(self.current);
-            out.put_i32(match self.trust {
-                Trust::Unknown => 0,
-                Trust::Trusted => 1,
-                Trust::Doubtful => 2,
-                Trust::Damaged => 3,
-            });
+            out.put_i32(self.trust as i32);
             out.put_bool(self.fresh);
             out.put_bool(self.install.is_some());
             let zxids = self.install.map_or(self.ends.0, |install| [install.zxid, install.logs_to, install.snaps_to]);
@@ -102,13 +97,9 @@ impl StateRecord {
             return None;
         }
         let (accepted, current) = (r.i64().ok()?, r.i64().ok()?);
-        let trust = match r.i32().ok()? {
-            0 => Trust::Unknown,
-            1 => Trust::Trusted,
-            2 => Trust::Doubtful,
-            3 => Trust::Damaged,
-            _ => return None,
-        };
+        let stored = r.i32().ok()?;
+        let levels = [Trust::Unknown, Trust::Trusted, Trust::Doubtful, Trust::Damaged];
+        let trust = levels.into_iter().find(|trust| *trust as i32 == stored)?;
         let fresh = r.bool().ok()?;
         let installing = r.bool().ok()?;
         let zxids @ [zxid, logs_to, snaps_to] = [Zxid(r.i64().ok()?), Zxid(r.i64().ok()?), Zxid(r.i64().ok()?)];

@@ -63,10 +63,7 @@ impl FastLeaderElection {
     /// Returns whether this server forms a quorum with the voters that report `leader` as their leader.
     pub(super) fn completes_quorum_of(&self, leader: Sid) -> bool {
         let supports = |seen: &LatestVote| seen.state != VoterState::Looking && seen.vote.leader == leader;
-        let mut supporters = Tally::new();
-        for sid in self.seen.iter().filter(|(_, seen)| supports(seen)).map(|(sid, _)| sid).chain([self.me]) {
-            supporters.add(&self.verifier, sid);
-        }
+        let supporters = Tally::of(&self.verifier, |sid| sid == self.me || self.seen.get(sid).is_some_and(supports));
         supporters.is_quorum_of_either(&self.verifier)
     }
 }

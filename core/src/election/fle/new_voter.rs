@@ -43,9 +43,8 @@ impl FastLeaderElection {
     }
 
     fn has_votes_from_active_quorum(&self) -> bool {
-        let (active, mut heard) = (self.verifier.active(), Tally::new());
-        self.seen.iter().for_each(|(sid, _)| _ = heard.add(active, sid));
-        heard.is_quorum(active)
+        let active = self.verifier.active();
+        Tally::of(active, |sid| self.seen.get(sid).is_some()).is_quorum(active)
     }
 
     /// Returns the vote for a new voter that this server carries over into the round that `n` starts. A server that

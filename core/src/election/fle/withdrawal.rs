@@ -163,12 +163,8 @@ impl FastLeaderElection {
     }
 
     fn reaches_quorum(&self, now: Millis) -> bool {
-        let mut reached = Tally::new();
-        reached.add(&self.verifier, self.me);
-        for (sid, _) in self.withdrawal.contact.iter().filter(|(_, at)| now - **at <= self.contact_timeout()) {
-            reached.add(&self.verifier, sid);
-        }
-        reached.is_quorum(&self.verifier)
+        let is_reached = |sid| self.withdrawal.contact.get(sid).is_some_and(|at| now - at <= self.contact_timeout());
+        Tally::of(&self.verifier, |sid| sid == self.me || is_reached(sid)).is_quorum(&self.verifier)
     }
 
     /// Returns the time in ms without a notification after which a voter counts as unreachable.
