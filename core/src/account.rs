@@ -14,7 +14,7 @@ const UNIT_BYTES: usize = 1 << 20;
 /// The unit and the size of the account with [`Knob::TinyMemory`].
 const TINY_UNIT_BYTES: usize = 64;
 const TINY_UNITS: usize = 48;
-/// The units that are left for what nothing counts: the program, the allocator, and the buffers of disks and sockets.
+/// The units that are left for what nothing counts: the program, the allocator, and the buffers of disks.
 const RESERVED_UNITS: usize = 16;
 /// So is 1/N of the memory limit, because the tree and the holders can take a little more than their estimates.
 const RESERVED_DIVISOR: usize = 16;
@@ -41,6 +41,8 @@ pub(crate) enum Holder {
     Snapshot,
     /// The answers of the admin server and the console.
     Admin,
+    /// The kernel's buffers of client connections. A cgroup charges them too.
+    Sockets,
     /// The applied transactions that are kept for learners.
     Window,
     /// The encoding of the last long list of children.
@@ -48,7 +50,7 @@ pub(crate) enum Holder {
 }
 
 impl Holder {
-    const ALL: [Self; 10] = [
+    const ALL: [Self; 11] = [
         Self::Watches,
         Self::Requests,
         Self::Replies,
@@ -57,6 +59,7 @@ impl Holder {
         Self::Learners,
         Self::Snapshot,
         Self::Admin,
+        Self::Sockets,
         Self::Window,
         Self::ListCache,
     ];
@@ -65,7 +68,7 @@ impl Holder {
     const fn floor(self) -> usize {
         match self {
             // Watches cannot wait, so they are charged like the tree, within a limit of their own.
-            Self::Watches | Self::ListCache => 0,
+            Self::Watches | Self::Sockets | Self::ListCache => 0,
             Self::Window => 1,
             Self::Learners | Self::Snapshot | Self::Admin => 2,
             Self::Requests | Self::Replies | Self::LargeReply => 4,
@@ -180,7 +183,10 @@ impl Account {
     pub(crate) fn divide(self, limits: &Limits, held: &Held, results: usize, expected: usize) -> Rooms {
         let promised = held.expecting(expected.min(results));
         let (room, output) = (|holder| self.room(holder, &promised), limits.total_output());
-        let overflow = self.room(Holder::Replies, held).saturating_add(OVERFLOW_UNITS * self.unit);
+        // The kernel's part is an estimate, and a full socket costs no connection.
+        let mut certain = *held;
+        certain[Holder::Sockets] = 0;
+        let overflow = self.room(Holder::Replies, &certain).saturating_add(OVERFLOW_UNITS * self.unit);
         let replies = room(Holder::Replies).min(output);
         let list = (replies / 4).clamp(self.unit, LIST_UNITS * self.unit);
         Rooms {
@@ -214,7 +220,7 @@ mod tests {
 
     /// Calls `check` with small accounts, and each way in which the holders can have nothing, their floor, or more.
     fn for_all(mut check: impl FnMut(Account, &Held)) {
-        for (size, number) in [20, 40, 90].into_iter().flat_map(|size| (0..3_usize.pow(10)).map(move |n| (size, n))) {
+        for (size, number) in [20, 90].into_iter().flat_map(|size| (0..3_usize.pow(11)).map(move |n| (size, n))) {
             let mut held = Held::default();
             for (place, holder) in (0..).zip(Holder::ALL) {
                 held[holder] = [0, holder.floor(), holder.floor() + 7][number / 3_usize.pow(place) % 3];

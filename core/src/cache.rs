@@ -4,7 +4,7 @@ use core::fmt;
 use core::ops::{Deref, DerefMut};
 
 /// A value on which no behaviour depends, such as a spare buffer or a remembered result. Its owner does not serialise
-/// it, and `Debug` omits it, because the exhaustive search in `sim` compares peers by their `Debug` output.
+/// it, and `Debug` omits it.
 #[derive(Clone, Default)]
 pub(crate) struct Cache<T>(T);
 

@@ -80,7 +80,8 @@ pub enum LinkEvent<'a> {
         /// The client's id, as it appears in ACLs.
         id: &'a str,
     },
-    /// Bytes have arrived. They need not start or end at a message boundary.
+    /// Bytes have arrived. They need not start or end at a message boundary. On a paused connection to a client, the
+    /// driver reports each arrival without its bytes, so that the client keeps its session.
     Bytes(&'a [u8]),
     /// The connection was closed or could not be established. This is the last event of any connection that the core
     /// did not close itself.
@@ -129,6 +130,8 @@ pub enum AdminCommand {
     },
     /// Tells the server how many bytes its host holds for the admin server, or waits to get.
     AdminMemory(u64),
+    /// Tells the server how many bytes the kernel holds for the clients that wait or are behind.
+    SocketMemory(u64),
     /// Has the leader give out the session passwords that ZooKeeper accepts, or with `false` secret ones again.
     PrepareRollback(bool),
 }

@@ -73,7 +73,3 @@ pub struct FailoverStats {
     /// The number of connections that were closed, indexed like [`Fallback::ALL`].
     pub closed: [u64; Fallback::ALL.len()],
 }
-
-impl FailoverStats {
-    pub(crate) const NONE: Self = Self { resumed: 0, resent: 0, last_pause_ms: 0, closed: [0; Fallback::ALL.len()] };
-}

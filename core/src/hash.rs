@@ -1,7 +1,7 @@
 //! Deterministic hash maps and seeded random numbers.
 //!
 //! The maps are never iterated in table order, and their `Debug` output is sorted. Table order depends on the history
-//! of insertions and removals, and the exhaustive search in `sim` compares peers by their `Debug` output.
+//! of insertions and removals, which a server that is restored from a recording does not have.
 
 use alloc::vec::Vec;
 use core::fmt;

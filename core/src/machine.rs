@@ -24,6 +24,10 @@ pub trait Machine {
         let _ = link;
         usize::MAX
     }
+    /// Returns the memory limit of the process in bytes, to which the driver fits the buffers of client sockets.
+    fn memory_limit(&self) -> Option<u64> {
+        None
+    }
     /// Returns whether the connections to other servers carry the protocols of a [`Peer`], so that the driver can add
     /// checksums to them.
     fn wants_checksums(&self) -> bool {
@@ -54,6 +58,9 @@ impl Machine for Peer {
     }
     fn read_limit(&self, link: LinkId) -> usize {
         self.front().read_limit(link)
+    }
+    fn memory_limit(&self) -> Option<u64> {
+        Some(self.config().limits.memory.process_bytes).filter(|bytes| *bytes > 0)
     }
     fn wants_checksums(&self) -> bool {
         true

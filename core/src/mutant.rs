@@ -508,6 +508,14 @@ planted! {
     Q146 EnsembleOutgrowsFounder,
     /// The old session passwords stop working without a reconnection of the clients.
     Q147 ClientsKeepOldPasswords,
+    /// A value that changes while it is being sent is not copied.
+    Q148 OverwrittenValueIsNotKept,
+    /// After a batch of transactions, only the first crowd of watchers gets its events.
+    Q149 OnlyOneCrowdIsWoken,
+    /// What a client sends behind a request that waits does not renew its session.
+    Q150 WaitingClientIsNotHeard,
+    /// A server that sets its history aside keeps the version of that history's members.
+    Q151 AbandonedVersionStays,
 }
 
 /// The former name of [`Planted`].

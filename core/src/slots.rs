@@ -15,8 +15,7 @@ enum Slot<T> {
     Taken(T),
 }
 
-/// A slab that reuses the most recently freed slot first. `Debug` omits the free list: the exhaustive search in `sim`
-/// compares peers by their `Debug` output, and with its single client the free list has no effect.
+/// A slab that reuses the most recently freed slot first.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Slots<T> {
     slots: Vec<Slot<T>>,
@@ -30,6 +29,10 @@ impl<T> Slots<T> {
     }
     pub(crate) const fn len(&self) -> usize {
         self.taken as usize
+    }
+    /// Returns the number of free slots, which keep their memory.
+    pub(crate) const fn vacant(&self) -> usize {
+        self.slots.len() - self.len()
     }
     pub(crate) const fn is_empty(&self) -> bool {
         self.taken == 0

@@ -25,6 +25,7 @@ use crate::race::{AfterFailure, is_attempt};
 use crate::remote::LocalClient;
 use crate::resolver::{Addresses, Requester};
 use crate::settings::Bind;
+use crate::sockets;
 use crate::table::canonical;
 use crate::timers::{PortKey, Timer};
 use crate::tls::{Session, TlsMode};
@@ -219,7 +220,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
 
     fn accepted(&mut self, key: PortKey, stream: TcpStream, remote: SocketAddr) {
         let port = key.port();
-        configure_socket(&stream, port, self.io.settings.ports.keep_alive(port));
+        sockets::configure(&stream, port, self.io.settings.ports.keep_alive(port), self.machine.memory_limit());
         // A dual-stack listener reports IPv4 clients as IPv4-mapped IPv6 addresses. Limits and access checks need the
         // IPv4 address.
         let remote = canonical(remote);
@@ -236,7 +237,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
     /// Accepts a connection of [`Remote::connect_as`](crate::Remote::connect_as).
     pub(crate) fn accept_local(&mut self, LocalClient { stream, remote, identities }: LocalClient) {
         let (stream, port, remote) = (TcpStream::from_std(stream), Port::Client, canonical(remote));
-        configure_socket(&stream, port, false);
+        sockets::configure(&stream, port, false, self.machine.memory_limit());
         let link = match self.io.links.accept(port, stream, Transport::Plain, self.io.poll.registry()) {
             Ok(link) => link,
             Err(e) => return warn!("dropped a connection from {remote}: {e}"),
@@ -387,7 +388,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
             None => {}
             Some(Ok(remote)) => {
                 if let Some(stream) = &link.stream {
-                    configure_socket(stream, port, self.io.settings.ports.keep_alive(port));
+                    sockets::configure(stream, port, self.io.settings.ports.keep_alive(port), None);
                 }
                 if let Some(target) = &link.target {
                     self.io.unreachable.connected(port, &target.address);
@@ -729,22 +730,5 @@ impl Io {
             Phase::Resolving | Phase::Open => {}
         }
         false
-    }
-}
-
-/// The unsent bytes that the kernel takes for a quorum connection. PINGs wait behind them, and its default is megabytes.
-#[cfg(target_os = "linux")]
-const QUORUM_UNSENT_BYTES: u32 = 128 << 10;
-
-/// Sets TCP_NODELAY on a socket, and enables keep-alive if requested.
-fn configure_socket(stream: &TcpStream, port: Port, keep_alive: bool) {
-    // Errors are ignored: if the connection has already failed, the next read reports it.
-    let _ = stream.set_nodelay(true);
-    if port == Port::Quorum {
-        #[cfg(target_os = "linux")]
-        let _ = SockRef::from(stream).set_tcp_notsent_lowat(QUORUM_UNSENT_BYTES);
-    }
-    if keep_alive {
-        let _ = SockRef::from(stream).set_keepalive(true);
     }
 }

@@ -24,6 +24,7 @@ use crate::machine::{ExitReason, Host, Machine};
 use crate::remote::Remote;
 use crate::resolver::{Requester, Resolver};
 use crate::settings::Settings;
+use crate::sockets;
 use crate::table::{FIRST_TOKEN, Links};
 use crate::timers::{PortKey, Timer, Timers};
 use crate::unreachable::Unreachable;
@@ -40,7 +41,9 @@ const TIME_SLICE_MS: Millis = 4;
 /// The number of client links that are read between two looks at the clock.
 const LINKS_PER_CLOCK_CHECK: usize = 8;
 /// The size of a write after which the loop looks at the clock, in bytes.
-const CLOCK_CHECK_BYTES: usize = 64 << 10;
+const CLOCK_CHECK_BYTES: usize = 4 << 10;
+/// The unit in which the memory of sockets is reported, in bytes.
+const SOCKET_MEMORY_UNIT: u64 = 1 << 20;
 /// A closed client link may always keep this many bytes queued while it lingers.
 const SMALL_QUEUE_BYTES: usize = 64 << 10;
 /// The maximum number of readiness events handled in one loop iteration.
@@ -114,6 +117,8 @@ pub(crate) struct Io {
     /// the past.
     next_tick: Millis,
     next_write_retry: Millis,
+    /// The memory of client sockets that was last reported, in bytes.
+    socket_memory: u64,
 }
 
 /// The event loop that connects one state machine to real sockets and disks. It runs on the thread that calls
@@ -186,6 +191,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
             disk_worked_at: 0,
             next_tick: 0,
             next_write_retry: 0,
+            socket_memory: 0,
         };
         Ok(Self { machine: make(io.clock.now())?, host, out: Outbox::new(), io })
     }
@@ -292,7 +298,9 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
 
     pub(crate) fn next_deadline(&self) -> Option<Millis> {
         let tick = self.machine.next_deadline().map(|at| at.max(self.io.next_tick));
-        [tick, self.io.timers.next(), self.io.shutdown_at].into_iter().flatten().min()
+        // Memory that sockets have freed may be what a request waits for.
+        let recount = (self.io.socket_memory > 0).then_some(self.io.next_write_retry);
+        [tick, recount, self.io.timers.next(), self.io.shutdown_at].into_iter().flatten().min()
     }
 
     fn on_ready(&mut self, event: &Readiness) {
@@ -321,12 +329,16 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
             self.link_event(id, LinkEvent::Closed);
             return;
         }
+        let is_unread = link.paused && link.is_open() && link.port == Port::Client;
         if event.is_writable() {
             link.on_writable();
             self.io.links.mark_dirty(slot);
         }
         if event.is_readable() || event.is_read_closed() || event.is_error() {
             self.io.links.mark_ready(slot);
+        }
+        if is_unread && event.is_readable() && !event.is_read_closed() {
+            self.link_event(id, LinkEvent::Bytes(&[]));
         }
     }
 
@@ -500,6 +512,11 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
         let now = self.io.clock.now().mono_ms;
         if now >= self.io.next_write_retry {
             self.io.next_write_retry = now + WRITE_RETRY_MS;
+            let bytes = self.io.links.kernel_bytes(sockets::full_socket_bytes(self.machine.memory_limit()));
+            let bytes = bytes - bytes % SOCKET_MEMORY_UNIT;
+            if mem::replace(&mut self.io.socket_memory, bytes) != bytes && self.machine.memory_limit().is_some() {
+                self.step(Input::Admin(AdminCommand::SocketMemory(bytes)));
+            }
             self.io.links.retry_client_writes();
         }
     }

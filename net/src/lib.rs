@@ -41,6 +41,7 @@ mod remote;
 mod resolver;
 mod server;
 mod settings;
+mod sockets;
 #[cfg(target_os = "linux")]
 mod standby;
 mod table;

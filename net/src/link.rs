@@ -19,7 +19,7 @@ use crate::tls::{Credentials, DecryptResult, HANDSHAKE_RECORD_TYPE, SendFailure,
 /// The number of bytes after which a link stops writing for the current loop iteration.
 const WRITE_BYTES_PER_TURN: usize = 1 << 20;
 /// The number of queued bytes from which a client has a backlog.
-const BACKLOG_BYTES: usize = 256 << 10;
+const BACKLOG_BYTES: usize = 4 << 10;
 
 /// The lifecycle state of a link.
 #[derive(Debug)]
@@ -219,6 +219,11 @@ impl Link {
     }
     pub(crate) fn is_client_with_backlog(&self) -> bool {
         self.port == Port::Client && self.out.len() >= BACKLOG_BYTES
+    }
+    /// Returns the bytes that wait in the kernel, where a full socket has `full`.
+    pub(crate) fn kernel_bytes(&self, full: u64) -> u64 {
+        let unread = self.stream.as_ref().filter(|_| self.paused).and_then(|it| rustix::io::ioctl_fionread(it).ok());
+        unread.unwrap_or(0) + if self.blocked { full } else { 0 }
     }
     pub(crate) fn wants_write(&self) -> bool {
         !self.blocked && (self.has_queued() || matches!(self.phase, Phase::Closing))

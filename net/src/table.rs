@@ -211,6 +211,12 @@ impl Links {
         }
     }
 
+    /// Returns the bytes that the kernel holds for clients: `full` for each full socket, and the input of paused links.
+    pub(crate) fn kernel_bytes(&self, full: u64) -> u64 {
+        let clients = self.slots.iter().flatten().filter(|link| link.port == Port::Client);
+        clients.map(|link| link.kernel_bytes(full)).sum()
+    }
+
     /// Tries to write again to the clients whose sockets were full. The poller reports a socket as writable only when
     /// much of its buffer is free, so a client that reads slowly would otherwise seem to have stalled.
     pub(crate) fn retry_client_writes(&mut self) {

@@ -359,6 +359,7 @@ impl<'a> World<'a> {
             SimEvent::Refuse(conn) => self.refuse(conn, false),
             SimEvent::Reset(conn) => self.refuse(conn, true),
             SimEvent::Deliver { conn, dir } => self.deliver(conn, usize::from(dir)),
+            SimEvent::Announce(conn) => self.announce(conn),
             SimEvent::Client { client, turn } => self.client_turn(client as usize, turn),
             SimEvent::Generate(i) => self.generate(i as usize),
             // A fault after the fault period could hit the healed quorum, so it is skipped.

@@ -7,7 +7,6 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use core::fmt;
 use core::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
@@ -116,14 +115,14 @@ pub struct Activity {
 }
 
 /// The traffic counters of one connection.
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Meter {
     pub(super) total: Traffic,
     /// The totals at the start of the current and of the previous window.
     marks: [Traffic; 2],
 }
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Window {
     start: Millis,
     /// The tracked paths, each with its rank in the Space-Saving algorithm: a new path replaces the one with the lowest
@@ -133,7 +132,7 @@ struct Window {
 }
 
 /// The samples of the last two windows.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Sampler {
     /// The current and the previous window.
     windows: [Window; 2],
@@ -143,19 +142,6 @@ pub(super) struct Sampler {
     remaining: u64,
     samples: u64,
     random: u64,
-}
-
-// The exhaustive search in `sim` compares servers by their `Debug` output, and these counters must not tell two apart.
-impl fmt::Debug for Meter {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Meter").finish_non_exhaustive()
-    }
-}
-
-impl fmt::Debug for Sampler {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Sampler").finish_non_exhaustive()
-    }
 }
 
 /// Whether a request reads the tree or can change it.

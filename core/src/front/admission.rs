@@ -1,6 +1,6 @@
 //! Decides whether a connection's next request is handled now, or what it waits for (docs/overload.md).
 //!
-//! A request that waits stays unparsed in its connection's input, and reading pauses at first. The limits of one
+//! A request that waits stays unparsed in its connection's input, and reading pauses. The limits of one
 //! connection are here, and the budgets that all share are in `flow`.
 //!
 //! To add a reason for waiting, add a [`Wait`] and return it from [`Front::obstacle`], or from [`Front::admit`] if it
@@ -28,8 +28,8 @@ use crate::wire::txnlog::Record;
 
 /// The number of pending requests at which the server stops reading from a connection.
 const MAX_PENDING_REQUESTS: Size = Size { usual: 4096, tiny: 6 };
-/// The maximum number of reads queued behind a write. They are answered together with the write, even if the client is
-/// not currently reading its replies.
+/// The maximum number of reads queued behind a write. They are answered together with the write, so their replies
+/// must fit the window too.
 const MAX_QUEUED_READS: Size = Size { usual: 16, tiny: 2 };
 
 impl Front {
@@ -50,7 +50,7 @@ impl Front {
             || (in_flight.is_at_byte_limit() && conn.xids.peek_opcode(input).is_some_and(is_write))
         {
             Some(Wait::InFlight)
-        } else if conn.unsent() > limits.client_output_bytes {
+        } else if conn.unsent() > limits.client_output_bytes || (!input.is_empty() && self.lacks_room(slot)) {
             Some(Wait::Output)
         } else if conn.pending.len() >= MAX_PENDING_REQUESTS.get(self.knobs)
             || conn.bodies.len() > limits.frame_max
@@ -62,6 +62,15 @@ impl Front {
         } else {
             None
         }
+    }
+
+    /// Returns whether a connection's window has no room for another reply. Unread events do not count until they are
+    /// sent, and a request for which memory is reserved must not keep that from others.
+    #[inline]
+    pub(super) fn lacks_room(&self, slot: usize) -> bool {
+        let conn = &self.conns[slot];
+        conn.account.undrained() + conn.spool.rest_bytes > self.flow.output.window(&conn.account)
+            && !conn.account.has_reservation()
     }
 
     /// Decides whether a complete request frame is handled now, and charges its work if so. Otherwise the frame is
@@ -83,7 +92,7 @@ impl Front {
         match access {
             Some(Access::Read) if code != op::SYNC => self.admit_read(slot, code, body, work, ctx)?,
             // Without pipelining, the watchers catch up, and yet the slowest of them cannot stop any writer.
-            Some(Access::Write) if has_pending && self.flow.output.is_event_backlog(self.events.bytes()) => {
+            Some(Access::Write) if has_pending && self.flow.output.is_event_backlog(self.log.bytes()) => {
                 return Err(Wait::Replies);
             }
             Some(Access::Write) if code == op::MULTI => self.flow.in_flight.admit_multi(body.len(), has_pending)?,
@@ -97,12 +106,14 @@ impl Front {
     /// Charges a read or a write to the rate limits, and decides whether they let it run now.
     fn admit_rates(&mut self, slot: usize, code: i32, body: &[u8], ctx: &mut FrontCtx<'_>) -> Result<(), Wait> {
         let (conn, is_write) = (&mut self.conns[slot], Access::of(code) == Some(Access::Write));
-        let request = RatedRequest { code, is_write, body, session: conn.session, remote: conn.remote, ids: &conn.ids };
-        if self.flow.rates.charge(&mut conn.account, &request, ctx.now.mono_ms, ctx.cfg, ctx.out) {
-            conn.meter.total.limited += 1;
-            self.stats.rate_limited += 1;
-        }
-        if conn.account.is_paid() { Ok(()) } else { Err(Wait::Rate) }
+        let (session, timeout) = (conn.session, conn.timeout.into());
+        let request = RatedRequest { code, is_write, body, session, timeout, remote: conn.remote, ids: &conn.ids };
+        let delay = self.flow.rates.charge(&mut conn.account, &request, ctx.now.mono_ms, ctx.cfg, ctx.out);
+        conn.meter.total.limited += u64::from(delay.is_exceeded);
+        self.stats.rate_limited += u64::from(delay.is_exceeded);
+        self.stats.rate_overruns += u64::from(delay.is_cut_short);
+        self.stats.rate_delay_ms += delay.ms.unsigned_abs();
+        if delay.ms == 0 { Ok(()) } else { Err(Wait::Rate) }
     }
 
     /// Charges work to a connection.
@@ -122,6 +133,7 @@ impl Front {
     /// Ends a connection's wait, and continues with its input.
     fn end_wait(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
         self.conns[slot].account.end_wait();
+        self.catch_up(slot, ctx);
         self.rescan(slot, ctx);
     }
 
@@ -144,12 +156,11 @@ impl Front {
             self.stats.waited += 1;
         }
         self.flow.lines.set_wait(account, wait, now);
-        self.answer_early_pings(slot, ctx);
         let conn = &mut self.conns[slot];
         let pause = match stage {
             Stage::Creating(_) | Stage::Revalidating(_) | Stage::ResumingLocal(_) => !conn.inbox.is_empty(),
             // Reading on shows when the client closes the connection, and when it pings.
-            Stage::Live if is_held || conn.account.is_read_past() => !self.flow.input.may_read_ahead(&conn.account),
+            Stage::Live if is_held => !self.flow.input.may_read_ahead(&conn.account),
             Stage::AwaitingHandshake | Stage::Live => wait.is_some(),
             Stage::Closing => true,
         };
@@ -161,7 +172,6 @@ impl Front {
                 MAX_QUEUED_READS.report_if_tiny(conn.reads, self.knobs, ctx.out);
             }
         }
-        self.schedule_keep_alive(slot, ctx);
         self.flow.watch_for_stalls(&mut self.conns, now);
     }
 

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use crate::error::{CloseReason, ErrorCode};
 use crate::front::audit;
 use crate::front::conn::{Conn, HeaderZxid, PendingRequest, RequestState, Stage};
+use crate::front::size::Size;
 use crate::front::{Front, FrontCtx};
 use crate::ids::Zxid;
 use crate::mutant::plant;
@@ -15,6 +16,9 @@ use crate::wire::client::encode_event;
 use crate::wire::opcode::Opcode;
 use crate::wire::records::perm;
 use crate::wire::txn::{Txn, TxnHeader, is_move_record};
+
+/// The persistent and recursive watchers of one path are a crowd if there are more than this many.
+const CROWD_WATCHERS: Size = Size { usual: 8, tiny: 0 };
 
 impl Conn {
     /// Returns the index of the pending request that produced this transaction. Only the oldest write can match, and
@@ -52,33 +56,36 @@ impl Front {
     }
 
     fn notify(&mut self, zxid: Zxid, changes: &[NodeChange], ctx: &mut FrontCtx<'_>) {
-        self.events.begin_transaction();
+        self.log.begin_transaction();
         let (mut fired, mut frame) = (core::mem::take(&mut self.fired), core::mem::take(&mut self.event_frame));
         for change in changes {
-            ctx.watches.fire(change, &mut fired);
-            if fired.is_empty() {
+            ctx.watches.fire(change, CROWD_WATCHERS.get(self.knobs), &mut fired);
+            if fired.count == 0 {
                 continue;
             }
-            self.stats.record_fired(&fired);
+            self.stats.fired[change.kind as usize - 1].add(fired.count as i64);
             frame.clear();
             encode_event(change.kind, &change.path, zxid, &mut frame);
             let mut stored = None;
-            for (link, _) in fired.drain(..) {
-                let Some(slot) = self.slot(link) else { continue };
+            for link in &fired.links {
+                let Some(slot) = self.slot(*link) else { continue };
+                self.catch_up(slot, ctx);
                 // Without READ permission, the watch is consumed but no event is sent.
                 let may_read = ctx.tree.permits(&change.acl, perm::READ, &self.conns[slot].ids, &ctx.cfg.features.auth);
                 plant!(ctx.cfg.mutants, EventsWithoutReadPermission => let may_read = true);
-                if !may_read {
-                    continue;
-                }
-                self.send_event(slot, (change.kind, &frame), &mut stored, ctx);
-                if let Some(slot) = self.overflowing_connection() {
-                    self.evict(slot, CloseReason::TooSlow, ctx);
+                if may_read {
+                    self.send_event(slot, (change.kind, &frame), &mut stored, ctx);
                 }
             }
-            if let Some(run) = stored {
-                self.events.release(run);
+            stored.into_iter().for_each(|run| self.log.release(run));
+            if !fired.crowds.is_empty() {
+                self.log.append_for_crowds(&frame, &fired.crowds, &change.acl);
+                // These may be in a crowd too, and get the event once.
+                for slot in fired.links.iter().filter_map(|link| self.by_link.get(&link.0)) {
+                    self.log.skip_fresh(&mut self.conns[*slot as usize].spool.cursor);
+                }
             }
+            self.close_overflowing(ctx);
         }
         self.fired = fired;
         self.event_frame = frame;
@@ -100,6 +107,7 @@ impl Front {
     /// Replies to the request that produced this transaction, if the session has a connection to this server.
     fn reply_to_requester(&mut self, header: &TxnHeader, txn: &Txn<'_>, result: &OpResult, ctx: &mut FrontCtx<'_>) {
         let Some(slot) = self.by_session.get(&header.session.0).map(|slot| *slot as usize) else { return };
+        self.catch_up(slot, ctx);
         if let Stage::Creating(_) = self.conns[slot].stage {
             match txn {
                 Txn::CreateSession { .. } => self.session_created(slot, header.zxid, ctx),
@@ -143,7 +151,7 @@ impl Front {
             let bytes = self.conns[slot].send(ctx.out, |out| {
                 finished.reply_to(keeper.as_deref(), out);
             });
-            self.record_write_reply(slot, header.zxid, since, bytes, ctx);
+            self.record_write(slot, header.zxid, since, bytes, ctx);
         } else {
             // An earlier sync or a read blocked by a slow client is still queued, so this reply must wait.
             let mut reply = Vec::new();

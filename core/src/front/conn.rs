@@ -13,18 +13,18 @@ use crate::event::Outbox;
 use crate::front::activity::Meter;
 use crate::front::audit::UnauditedWrite;
 use crate::front::bytequeue::ByteQueue;
-use crate::front::flow::{Account, Buffered};
+use crate::front::flow::{Account, Buffered, Load};
 use crate::front::hold::Submission;
 use crate::front::keeper::Dialect;
 use crate::front::sasl::SaslState;
 use crate::front::spool::{Sink, Spool};
-use crate::front::view::Latency;
+use crate::front::view::ConnStats;
 use crate::front::xids::Xids;
 use crate::ids::{LinkId, Millis, SessionId, Zxid};
 use crate::request::finish::KeeperWrite;
 use crate::sasl::Token;
 use crate::wire::client::{frame_len, words};
-use crate::wire::opcode::{Opcode, ReadOp};
+use crate::wire::opcode::{Opcode, ReadOp, WriteOp};
 use crate::wire::records::Id;
 
 /// The stage of a client connection's life cycle.
@@ -73,8 +73,8 @@ pub(super) enum RequestState {
     /// A completed sync waits for earlier requests. Its `len` bytes of body are still in the body queue.
     Synced { len: usize },
     /// A read waits for earlier requests. Its `len` bytes of body are in the body queue, and it runs with the
-    /// connection's first `ids` identities.
-    Read { op: ReadKind, len: usize, ids: usize },
+    /// connection's first `ids` identities. `expected` bytes are counted for its reply.
+    Read { op: ReadKind, len: usize, ids: usize, expected: usize },
     /// The encoded reply is ready and waits for earlier requests.
     Done(Box<[u8]>),
     /// A reply with a header and no body waits for earlier requests.
@@ -88,6 +88,33 @@ pub(super) enum RequestState {
     LoginRefused(ErrorCode),
     /// After earlier requests, send this reply header, if any, and close the connection.
     End { reply: Option<(HeaderZxid, ErrorCode)>, why: CloseReason },
+}
+
+impl RequestState {
+    pub(super) fn write(op: Opcode, body: &[u8], local_session: bool, keeper: Option<Box<KeeperWrite>>) -> Self {
+        Self::Write { op, len: body.len(), local_session, keeper, submission: None }
+    }
+    /// Returns the request's opcode if the request is waiting for a transaction.
+    pub(super) const fn awaited_opcode(&self) -> Option<Opcode> {
+        match self {
+            Self::Write { op, .. } => Some(*op),
+            Self::Upgrade => Some(Opcode::CreateSession),
+            _ => None,
+        }
+    }
+    /// Returns whether the request is waiting for the ensemble.
+    pub(super) const fn is_in_flight(&self) -> bool {
+        matches!(self, Self::Write { .. } | Self::Upgrade | Self::Sync { .. })
+    }
+    /// Returns what the request adds to the requests in flight.
+    pub(super) fn load(&self) -> Load {
+        match *self {
+            Self::Write { op, len, .. } => Load::of(len, op == Opcode::Write(WriteOp::Multi)),
+            Self::Sync { len } => Load::of(len, false),
+            Self::Upgrade => Load::of(0, false),
+            _ => Load::default(),
+        }
+    }
 }
 
 /// The opcode of a read, and the dialect in which it is answered.
@@ -164,35 +191,21 @@ pub(super) struct Conn {
     pub(super) held_pings: Option<Zxid>,
     /// Whether the driver was told to stop reading from this connection.
     pub(super) paused: bool,
-    /// When the session is next renewed while the client is kept waiting, in ms of the monotonic clock.
-    pub(super) keep_alive_at: Option<Millis>,
     /// Whether the idle deadline had passed at the last check. If the client is still silent at the next check, the
     /// connection is closed.
     pub(super) idle_overdue: bool,
     /// When the connection times out if it stays idle, in ms of the monotonic clock.
     pub(super) idle_at: Millis,
     pub(super) account: Account,
-    /// The bytes at the start of `inbox` whose pings have been answered.
-    pub(super) searched: usize,
+    /// The expected size of the reply to the read that has just been admitted, in bytes, if that will be queued.
+    pub(super) expected_bytes: usize,
+    /// Whether the connection has had unsent output ever since its last reply.
+    pub(super) is_replying: bool,
     pub(super) meter: Meter,
     pub(super) stats: ConnStats,
     /// The writes that have no result yet, kept for the audit log.
     #[serde(skip)]
     pub(super) unaudited: VecDeque<UnauditedWrite>,
-}
-
-/// Per-connection statistics, reported by the `cons` command.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(super) struct ConnStats {
-    pub(super) established: Millis,
-    pub(super) received: u64,
-    pub(super) sent: u64,
-    pub(super) last_op: Option<i32>,
-    pub(super) last_cxid: i64,
-    pub(super) last_zxid: Zxid,
-    pub(super) last_response: Millis,
-    pub(super) last_latency: Millis,
-    pub(super) latency: Latency,
 }
 
 impl Conn {
@@ -224,23 +237,13 @@ impl Conn {
             spool: Spool::default(),
             held_pings: None,
             paused: false,
-            keep_alive_at: None,
             idle_overdue: false,
             idle_at,
             account: Account::new(slot, link),
-            searched: 0,
+            expected_bytes: 0,
+            is_replying: false,
             meter: Meter::default(),
-            stats: ConnStats {
-                established: now,
-                received: 0,
-                sent: 0,
-                last_op: None,
-                last_cxid: -1,
-                last_zxid: Zxid::NONE,
-                last_response: 0,
-                last_latency: 0,
-                latency: Latency::default(),
-            },
+            stats: ConnStats::new(now),
             unaudited: VecDeque::new(),
         }
     }
@@ -252,7 +255,7 @@ impl Conn {
 
     /// Returns the bytes of replies and events that have not been written to the socket.
     pub(super) const fn unsent(&self) -> usize {
-        self.account.undrained() + self.spool.deferred_bytes()
+        self.account.undrained() + self.spool.event_bytes + self.spool.rest_bytes
     }
 
     /// Returns the sizes of the buffered input.

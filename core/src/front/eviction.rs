@@ -5,8 +5,7 @@
 
 use alloc::vec::Vec;
 
-use crate::error::CloseReason;
-use crate::error::LimitKind;
+use crate::error::{CloseReason, LimitKind};
 use crate::front::size::Size;
 use crate::front::{Front, FrontCtx};
 use crate::ids::{LinkId, Millis};
@@ -40,29 +39,38 @@ impl Front {
     }
 
     /// Returns the connection to close because output that cannot wait has exceeded its room. Such output is
-    /// watch events, small replies and the replies to reads that were queued between writes.
+    /// watch events, values that change while they are sent, and replies that are larger than expected.
     pub(super) fn overflowing_connection(&self) -> Option<usize> {
-        let (output, events) = (&self.flow.output, self.events.counted_bytes());
+        let (output, events) = (&self.flow.output, self.log.counted_bytes());
         if !output.is_overflowing(events) {
             return None;
         }
         if events > output.counted_bytes() {
-            let behind = self.conns.iter().filter_map(|(slot, conn)| Some((self.events.position(&conn.spool)?, slot)));
+            let behind = self.conns.iter().filter_map(|(slot, conn)| Some((self.log.age(conn.spool.runs())?, slot)));
             return behind.min().map(|(_, slot)| slot);
         }
         let counted = self.conns.iter().filter(|(_, conn)| !output.is_oversized(&conn.account));
         counted.max_by_key(|(_, conn)| conn.account.backlog()).map(|(slot, _)| slot)
     }
 
-    /// Closes the connections that hold most until every total is within its limit.
-    pub(super) fn enforce_totals(&mut self, ctx: &mut FrontCtx<'_>) {
+    #[inline]
+    pub(super) fn close_overflowing(&mut self, ctx: &mut FrontCtx<'_>) {
         while let Some(slot) = self.overflowing_connection() {
             self.evict(slot, CloseReason::TooSlow, ctx);
         }
+    }
+
+    /// Closes the connections that hold most until every total is within its limit.
+    pub(super) fn enforce_totals(&mut self, ctx: &mut FrontCtx<'_>) {
+        self.close_overflowing(ctx);
         let limits = &ctx.cfg.limits;
         // The tree is not looked at while the watches are below their lowest limit.
         let limit = || limits.watches_beside(ctx.tree.memory_estimate());
-        let limit = if ctx.watches.bytes() > limits.total_watches() / 3 { limit() } else { usize::MAX };
+        let limit = if ctx.watches.held_bytes() > limits.total_watches() / 3 { limit() } else { usize::MAX };
+        // Unfiltered events name their watchers by slot.
+        if ctx.watches.held_bytes() > limit && self.log.bytes() == 0 {
+            ctx.watches.compact();
+        }
         while ctx.watches.bytes() > limit {
             if ctx.watches.has_retired() {
                 Self::remove_retired_watches(ctx);

@@ -23,11 +23,14 @@ use crate::failover::Fallback;
 use crate::front::conn::{Conn, PendingRequest, RequestState, Stage};
 use crate::front::idle::IdleQueue;
 use crate::front::keeper::Dialect;
+use crate::front::spool::{Sink, Spool};
 use crate::front::{Front, FrontCtx, ServeInfo, SyncCaller};
 use crate::ids::earlier;
 use crate::ids::{LinkId, Millis, SessionId, Zxid};
 use crate::mutant::plant;
+use crate::wire::client::next_frame;
 use crate::wire::opcode::{Opcode, WriteOp};
+use crate::wire::records::op;
 use crate::wire::txn::TxnHeader;
 use limit::{Facts, Held, close_at};
 
@@ -219,17 +222,34 @@ impl Front {
             }
             let is_served = self.conns[slot].stage == Stage::Live && !self.lacks_enforced_auth(slot, ctx.cfg);
             let conn = &mut self.conns[slot];
-            let is_answered = conn.pending.is_empty() && conn.spool.is_empty() && conn.searched == 0;
+            let is_answered = conn.pending.is_empty() && conn.spool.is_empty();
             conn.held_pings = (loss.is_confirmed && is_served && is_answered).then_some(conn.seen);
             conn.spool.is_held = true;
             hold.schedule(conn, ctx.cfg);
-            self.update_flow_control(slot, ctx);
+            self.rescan(slot, ctx);
         }
         if !holds_local {
             self.local.clear();
         }
         self.syncs.clear();
         self.hold = Some(hold);
+    }
+
+    /// Answers the request at the start of a held connection's `input` if it is a ping, and returns its length.
+    pub(super) fn answer_held_ping(&mut self, slot: usize, input: &[u8], ctx: &mut FrontCtx<'_>) -> Option<usize> {
+        let conn = &mut self.conns[slot];
+        let zxid = conn.held_pings.filter(|_| conn.account.undrained() <= ctx.cfg.limits.client_output_bytes)?;
+        let frame = next_frame(input, usize::MAX).ok()??;
+        conn.xids.split(frame).filter(|(code, _)| *code == op::PING)?;
+        // Watch events wait in the spool.
+        let bytes =
+            conn.xids.send_ping(&mut Sink { link: conn.link, outbox: ctx.out, spool: &mut Spool::default() }, zxid);
+        conn.replied_at = ctx.now.mono_ms;
+        conn.account.note_admitted();
+        self.stats.operations.add(op::PING);
+        self.count_received(slot);
+        self.count_sent(slot, bytes, 1);
+        Some(4 + frame.len())
     }
 
     /// Returns when [`Front::expire_hold`] must next be called.
@@ -288,7 +308,7 @@ impl Front {
             let is_active = !hold.loss.is_confirmed || conn.heard_at >= hold.loss.contact || conn.may_be_waiting();
             let is_active = is_active || conn.shorter_timeout.is_some();
             (conn.spool.is_held, conn.held_pings) = (false, None);
-            self.send_spooled(slot, ctx);
+            self.send_spooled(slot, self.flow.output.event_window(), ctx);
             self.touch_if(is_active, self.session_info(slot), ctx);
             let own = proposals.and_then(|proposals| proposals.get(&self.conns[slot].session));
             resent += self.resend(slot, own.map_or(&[], Vec::as_slice), ctx);

@@ -150,12 +150,6 @@ impl Front {
         invariant!(self.idle.times_of(conn.link).count() == 1, "a connection has one idle check");
         invariant!(self.idle.times_of(conn.link).all(is_awaited), "the server wakes up for an idle check");
         invariant!(
-            !conn.needs_keep_alive() || conn.keep_alive_at.is_some(),
-            "the session of a client that is kept waiting is renewed"
-        );
-        let is_scheduled = |at| is_awaited(at) && self.keep_alives.times_of(conn.link).any(|time| time == at);
-        invariant!(conn.keep_alive_at.is_none_or(is_scheduled), "the server wakes up for a keep-alive");
-        invariant!(
             conn.login != SaslState::Refused || self.refusals.times_of(conn.link).any(is_awaited),
             "the server wakes up for a delayed SASL failure"
         );

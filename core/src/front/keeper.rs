@@ -10,12 +10,11 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::config::PeerConfig;
-use crate::error::LimitKind;
-use crate::error::{CloseReason, ErrorCode};
+use crate::error::{CloseReason, ErrorCode, LimitKind};
 use crate::event::Event;
-use crate::front::conn::{HeaderZxid, ReadKind, RequestState};
+use crate::front::conn::{ReadKind, RequestState};
 use crate::front::handshake::invalid_length_reason;
-use crate::front::requests::is_ephemeral;
+use crate::front::requests::creates_ephemeral;
 use crate::front::xids::Xids;
 use crate::front::{Front, FrontCtx};
 use crate::request::finish::KeeperWrite;
@@ -154,7 +153,6 @@ impl Front {
         if keeper::is_write(code) || matches!(Opcode::of(code), Some(Opcode::Write(_))) {
             // ClickHouse compares its writes with the announced limit too, and would lose its session with the
             // connection.
-            let state = RequestState::Header { zxid: HeaderZxid::Last, err: ErrorCode::BadArguments };
             let limit = ctx.cfg.limits.frame_max;
             if !core::mem::replace(&mut self.keeper.warned_of_long_write, true) {
                 ctx.out.event(Event::Warning(format!(
@@ -163,7 +161,7 @@ impl Front {
                     self.conns[slot].session.0
                 )));
             }
-            return self.enqueue(slot, xid, state, ctx);
+            return self.answer(slot, xid, ErrorCode::BadArguments, ctx);
         }
         let (kind, limit) = (LimitKind::Request, ctx.cfg.limits.frame_max);
         self.close_after_pending(slot, 0, None, CloseReason::Limit { kind, limit, asked }, ctx)
@@ -214,26 +212,17 @@ impl Front {
 
     fn on_keeper_write(&mut self, slot: usize, (xid, code): (i32, i32), body: &[u8], ctx: &mut FrontCtx<'_>) -> bool {
         let Some(parts) = Operation::decode_write(code, body).ok().filter(|_| self.keeper.writes) else {
-            let state = RequestState::Header { zxid: HeaderZxid::Last, err: ErrorCode::MarshallingError };
-            return self.enqueue(slot, xid, state, ctx);
+            return self.answer(slot, xid, ErrorCode::MarshallingError, ctx);
         };
-        let local_session =
-            self.conns[slot].local && parts.iter().any(creates_ephemeral) && !self.try_upgrade(slot, ctx);
+        let local_session = self.conns[slot].local && creates_ephemeral(code, body) && !self.try_upgrade(slot, ctx);
         let asked = if code == keeper::op::FORWARDED_MULTI {
             KeeperWrite::Multi(parts.iter().map(Operation::op).collect())
         } else {
             KeeperWrite::Single(code)
         };
         // The transaction is always a multi, or an error.
-        let (op, keeper) = (Opcode::Write(WriteOp::Multi), Some(Box::new(asked)));
-        self.submit_and_queue(
-            slot,
-            xid,
-            code,
-            body,
-            RequestState::Write { op, len: body.len(), local_session, keeper, submission: None },
-            ctx,
-        )
+        let state = RequestState::write(Opcode::Write(WriteOp::Multi), body, local_session, Some(Box::new(asked)));
+        self.submit_and_queue(slot, xid, code, body, state, ctx)
     }
 }
 
@@ -261,9 +250,4 @@ fn asks_for_flags(code: i32, body: &[u8]) -> bool {
 /// Returns whether a multi needs the dialect. Any leader can prepare one that does not.
 fn has_keeper_parts(body: &[u8]) -> bool {
     Operation::decode_parts(body).is_ok_and(|parts| parts.iter().any(|part| !matches!(part, Operation::Standard(_))))
-}
-
-fn creates_ephemeral(part: &Operation<'_>) -> bool {
-    matches!(part, Operation::Standard(Request::Create(create)) | Operation::CreateIfNotExists(create)
-        if matches!(create.op, op::CREATE | op::CREATE2) && is_ephemeral(create.flags))
 }

@@ -7,13 +7,13 @@ impl Front {
     /// Enters what the connections keep, however long a large reply waits for room.
     pub(crate) fn enter_lasting(&self, held: &mut Held) {
         held[Holder::Requests] = self.flow.input.bytes();
-        held[Holder::Replies] = self.events.bytes() + self.flow.output.waiting_results();
+        held[Holder::Replies] = self.log.bytes() + self.flow.output.waiting_results();
     }
 
     /// Enters all that the connections hold.
     pub(crate) fn enter(&self, held: &mut Held) {
         held[Holder::Requests] = self.flow.input.bytes();
-        held[Holder::Replies] = self.events.bytes();
+        held[Holder::Replies] = self.log.bytes();
         held[Holder::ListCache] = self.lists.bytes();
         self.flow.output.enter(held);
     }

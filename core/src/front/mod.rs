@@ -6,7 +6,11 @@
 //!
 //! **Limits.** `admission` decides whether a connection's next request is handled now. If not, its input is left
 //! unparsed and the driver is told to pause reading. The budgets that all connections share are in `flow`.
-//! `keep_alive` keeps a waiting client connected, and `eviction` closes connections if waiting cannot free memory.
+//! `spool` produces output as its client reads it, and `eviction` closes connections if waiting cannot free memory.
+//!
+//! **Contact.** A session lives by what its client does: bytes arrive, a request runs, or the client makes room for a
+//! reply that did not fit its window. Bytes that are merely taken prove nothing, because the kernel of a frozen client
+//! takes them too.
 
 mod activity;
 mod admission;
@@ -23,7 +27,6 @@ mod hold;
 pub mod identity;
 mod idle;
 mod invariants;
-mod keep_alive;
 mod keeper;
 mod local;
 mod memory;
@@ -48,8 +51,7 @@ use core::net::{IpAddr, SocketAddr};
 use serde::{Deserialize, Serialize};
 
 use crate::config::PeerConfig;
-use crate::error::CloseReason;
-use crate::error::LimitKind;
+use crate::error::{CloseReason, LimitKind};
 use crate::event::{Event, Outbox, Role};
 use crate::hash::IdMap;
 use crate::ids::{LinkId, Millis, Now, SessionId, Zxid, earlier};
@@ -61,15 +63,13 @@ use crate::sasl::{AuthFailures, NonceGenerator, Step};
 use crate::session::{Passwords, SessionIdGenerator};
 use crate::slots::Slots;
 use crate::tree::DataTree;
-use crate::watch::WatchManager;
-use crate::wire::client::EventKind;
-use crate::wire::opcode::{Opcode, WriteOp};
+use crate::watch::{Fired, WatchManager};
 use crate::wire::records::Id;
 use activity::Sampler;
 pub use activity::{ClientActivity, PathActivity, Traffic};
 pub(crate) use auth::EnsembleAuthCounts;
-use conn::{Conn, RequestState, Stage};
-use flow::{Flow, Load};
+use conn::{Conn, Stage};
+use flow::{Flow, Wait};
 use hold::Hold;
 pub(crate) use hold::{Advance, Loss, Proposals};
 use idle::IdleQueue;
@@ -78,9 +78,9 @@ use local::LocalSessions;
 use namespaces::Namespaces;
 pub use namespaces::Usage;
 pub(crate) use queue::SyncCaller;
-use spool::EventLog;
+use spool::Log;
 use throttle::Throttle;
-pub use view::{ConnectionView, FrontStats, Latency};
+pub use view::{ConnStats, ConnectionView, FrontStats, Latency};
 
 /// Work that the client front end requests from the rest of the server.
 #[derive(Clone, PartialEq, Debug)]
@@ -178,10 +178,8 @@ pub struct Front {
     throttle: Throttle,
     local: LocalSessions,
     idle: IdleQueue,
-    /// Schedules session keep-alives for connections that the server has stopped reading from.
-    keep_alives: IdleQueue,
     flow: Flow,
-    events: EventLog,
+    log: Log,
     /// The connections that may have a listing in their spool.
     listers: Vec<LinkId>,
     /// On a learner, the callers whose syncs the leader has not answered yet, in request order.
@@ -200,7 +198,7 @@ pub struct Front {
     /// Caches the most recently requested large child list.
     lists: ChildListCache,
     /// A reusable buffer for the watchers that one change triggers.
-    fired: Vec<(LinkId, EventKind)>,
+    fired: Fired,
     /// A reusable buffer for the event that they get.
     event_frame: Vec<u8>,
     keeper: KeeperState,
@@ -233,9 +231,8 @@ impl Front {
             throttle: Throttle::new(&cfg.limits.connects, cfg.seed, now.mono_ms),
             local: LocalSessions::new(cfg.timing.tick_ms),
             idle: IdleQueue::new(cfg.timing.sessionless_ms),
-            keep_alives: IdleQueue::new(1),
             flow: Flow::new(cfg, knobs),
-            events: EventLog::new(cfg.limits.total_output(), knobs),
+            log: Log::new(cfg.limits.total_output(), knobs),
             listers: Vec::new(),
             syncs: VecDeque::new(),
             sampler: Sampler::new(now.mono_ms),
@@ -248,7 +245,7 @@ impl Front {
             refusals: IdleQueue::new(1),
             trace_mask: DEFAULT_TRACE_MASK,
             lists: ChildListCache::default(),
-            fired: Vec::new(),
+            fired: Fired::default(),
             event_frame: Vec::new(),
             keeper: KeeperState::new(cfg),
         }
@@ -282,8 +279,7 @@ impl Front {
     #[must_use]
     pub fn next_deadline(&self) -> Option<Millis> {
         let connections = earlier(self.idle.next_deadline(), self.local.next_deadline());
-        let waits = earlier(self.keep_alives.next_deadline(), self.flow.next_deadline());
-        earlier(self.refusals.next_deadline(), earlier(connections, waits))
+        earlier(self.refusals.next_deadline(), earlier(connections, self.flow.next_deadline()))
     }
 
     // ----- opening and closing connections -----
@@ -310,14 +306,13 @@ impl Front {
         assert!(self.by_link.insert(link.0, slot).is_none(), "a link must not be opened twice");
         *self.by_address.entry(ip).or_default() += 1;
         self.idle.schedule(link, idle_at);
+        self.flow.output.set_connections(self.conns.len());
     }
 
     /// Cleans up after a connection that the client or the network has closed.
     pub(super) fn on_closed(&mut self, link: LinkId, ctx: &mut FrontCtx<'_>) {
         plant!(ctx.cfg.mutants, ResendForClosedConnection => if self.is_holding() { return });
         if let Some(slot) = self.slot(link) {
-            // A client that has given up a long wait needs its whole timeout to find another server.
-            self.note_sign_of_life(slot, ctx);
             self.remove_conn(slot, ctx);
         }
     }
@@ -342,7 +337,8 @@ impl Front {
             }
         }
         self.flow.release(conn.account, ctx.cfg);
-        self.events.release_all(&conn.spool);
+        self.flow.output.set_connections(self.conns.len());
+        conn.spool.runs().for_each(|run| self.log.release(run));
         self.remove_watches(conn.link, ctx);
         conn.link
     }
@@ -377,17 +373,15 @@ impl Front {
         self.flow.clear();
         self.local.clear();
         self.idle.clear();
-        self.keep_alives.clear();
         self.refusals.clear();
         self.syncs.clear();
         self.lists.clear();
     }
 
-    /// Runs the timers that are due: keep-alives, delayed requests and authentication failures, stalled and idle
+    /// Runs the timers that are due: delayed requests and authentication failures, stalled and idle
     /// connections, and local session expiry.
     pub(super) fn on_tick(&mut self, ctx: &mut FrontCtx<'_>) {
         let now = ctx.now.mono_ms;
-        self.keep_alive(ctx);
         self.resume_delayed(ctx);
         self.close_stalled(ctx);
         self.send_delayed_sasl_failures(ctx);
@@ -395,10 +389,6 @@ impl Front {
             for link in links {
                 let Some(slot) = self.slot(link) else { continue };
                 let conn = &mut self.conns[slot];
-                if conn.is_kept_waiting() {
-                    // The client only appears idle, because the server is not reading from it.
-                    conn.idle_at = self.idle.deadline(now, conn.timeout.into());
-                }
                 if conn.idle_at <= now && !conn.idle_overdue {
                     // Allow a grace period: if this process was paused, the client's data may be about to be read.
                     conn.idle_overdue = true;
@@ -467,7 +457,7 @@ impl Front {
 
     // ----- input and output -----
 
-    /// Processes bytes received from a client.
+    /// Processes bytes received from a client. There are none if they have arrived while reading is paused.
     #[inline]
     pub(super) fn on_bytes(&mut self, link: LinkId, bytes: &[u8], ctx: &mut FrontCtx<'_>) {
         let Some(slot) = self.slot(link) else { return };
@@ -482,18 +472,20 @@ impl Front {
             self.local.touch(conn.session, conn.timeout, ctx.now.mono_ms);
         }
         plant!(ctx.cfg.mutants, PingAnsweredDuringHold => conn.ping_if_held(ctx.out));
-        self.note_sign_of_life(slot, ctx);
-        let conn = &mut self.conns[slot];
         if conn.inbox.is_empty() {
             // Parse directly from the input, so that complete frames are not copied.
-            if let Some(used) = self.scan(slot, bytes, ctx) {
-                self.conns[slot].inbox.push(&bytes[used..]);
-                self.update_flow_control(slot, ctx);
-            }
-        } else {
+            let Some(used) = self.scan(slot, bytes, ctx) else { return };
+            self.conns[slot].inbox.push(&bytes[used..]);
+            self.update_flow_control(slot, ctx);
+        } else if !bytes.is_empty() {
             conn.inbox.reserve(self.flow.input.capacity_needed(&conn.account));
             conn.inbox.push(bytes);
             self.rescan(slot, ctx);
+        }
+        // A request that has run was contact already.
+        if self.conns.get(slot).is_some_and(|conn| conn.paused || !conn.inbox.is_empty()) {
+            plant!(ctx.cfg.mutants, WaitingClientIsNotHeard => return);
+            self.note_contact(slot, ctx);
         }
     }
 
@@ -502,22 +494,31 @@ impl Front {
     pub(super) fn on_drained(&mut self, link: LinkId, bytes: usize, ctx: &mut FrontCtx<'_>) {
         let Some(slot) = self.slot(link) else { return };
         let conn = &mut self.conns[slot];
-        let (was_full, has_spooled) = (conn.unsent() > ctx.cfg.limits.client_output_bytes, !conn.spool.is_empty());
-        let is_read_past = conn.account.is_read_past();
-        self.flow.output.drain(&mut conn.account, bytes, conn.spool.deferred_bytes());
-        if has_spooled {
-            self.send_spooled(slot, ctx);
+        let (was_waiting, has_spooled) = (conn.account.wait() == Some(Wait::Output), !conn.spool.is_empty());
+        let was_full = has_spooled || conn.unsent() > self.flow.output.window(&conn.account);
+        let is_contact = was_waiting || (was_full && conn.is_replying);
+        self.flow.output.drain(&mut conn.account, bytes, conn.spool.reply_bytes, !has_spooled);
+        conn.is_replying &= conn.unsent() > 0;
+        if is_contact {
+            // The C client sends no ping while a request is outstanding.
+            self.note_contact(slot, ctx);
         }
-        if was_full || is_read_past {
-            // Consuming output counts as activity if the client's pings are not being read. The C client sends none
-            // while a request is outstanding, and stays for as long as it gets any frame.
-            self.extend_idle_deadline(slot, ctx);
-            let conn = &self.conns[slot];
-            self.touch_if(conn.stage == Stage::Live && !conn.moved, self.session_info(slot), ctx);
-        }
-        if was_full || has_spooled {
+        if was_waiting || was_full {
+            // Requests go first, or a steady stream of events would keep them out of the window.
             self.progress(slot, ctx);
         }
+        if has_spooled && let Some(conn) = self.conns.get(slot) {
+            self.send_spooled(slot, self.flow.output.window(&conn.account), ctx);
+            self.progress(slot, ctx);
+        }
+    }
+
+    /// Renews the session and the connection of a client that has shown that it is alive.
+    fn note_contact(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
+        self.extend_idle_deadline(slot, ctx);
+        let conn = &self.conns[slot];
+        let is_served = conn.stage == Stage::Live && !conn.moved && !conn.is_held();
+        self.touch_if(is_served && !self.lacks_enforced_auth(slot, ctx.cfg), self.session_info(slot), ctx);
     }
 
     /// Extends the idle deadline of a connection that was active. Before the handshake, the deadline is not extended.
@@ -539,34 +540,10 @@ impl Front {
             conn.inbox = inbox;
             conn.inbox.consume(used);
             if used > 0 {
-                conn.searched = conn.searched.saturating_sub(used);
                 self.flow.input.finish_frame(&mut conn.account);
+                self.extend_idle_deadline(slot, ctx);
             }
             self.update_flow_control(slot, ctx);
-        }
-    }
-}
-
-impl RequestState {
-    /// Returns the request's opcode if the request is waiting for a transaction.
-    const fn awaited_opcode(&self) -> Option<Opcode> {
-        match self {
-            Self::Write { op, .. } => Some(*op),
-            Self::Upgrade => Some(Opcode::CreateSession),
-            _ => None,
-        }
-    }
-    /// Returns whether the request is waiting for the ensemble.
-    const fn is_in_flight(&self) -> bool {
-        matches!(self, Self::Write { .. } | Self::Upgrade | Self::Sync { .. })
-    }
-    /// Returns what the request adds to the requests in flight.
-    fn load(&self) -> Load {
-        match *self {
-            Self::Write { op, len, .. } => Load::of(len, op == Opcode::Write(WriteOp::Multi)),
-            Self::Sync { len } => Load::of(len, false),
-            Self::Upgrade => Load::of(0, false),
-            _ => Load::default(),
         }
     }
 }

@@ -46,8 +46,6 @@ pub struct OperationCounts {
 }
 
 impl OperationCounts {
-    pub(super) const NONE: Self = Self { groups: [0; GROUPS], others: 0 };
-
     pub(super) const fn add(&mut self, code: i32) {
         match group(code) {
             Some(group) => self.groups[group] += 1,

@@ -18,7 +18,7 @@ impl Conn {
     /// `PingAnsweredDuringHold`: sends a ping reply past the spool.
     pub(super) fn ping_if_held(&mut self, outbox: &mut Outbox) {
         if self.is_held() {
-            self.xids.send_early_ping(&mut Sink { link: self.link, outbox, spool: &mut Spool::default() }, self.seen);
+            self.xids.send_ping(&mut Sink { link: self.link, outbox, spool: &mut Spool::default() }, self.seen);
         }
     }
 }
@@ -39,9 +39,8 @@ impl Front {
         body: &[u8],
         ctx: &mut FrontCtx<'_>,
     ) -> bool {
-        let (op, len) = (Opcode::Check, body.len());
-        let state = RequestState::Write { op, len, local_session: false, keeper: None, submission: None };
-        code == op.code() && !self.is_read_only() && self.submit_and_queue(slot, xid, code, body, state, ctx)
+        let state = RequestState::write(Opcode::Check, body, false, None);
+        code == Opcode::Check.code() && !self.is_read_only() && self.submit_and_queue(slot, xid, code, body, state, ctx)
     }
 
     /// `InputOvertakesResend`: parses a connection's input, and puts it ahead of the requests that were just resent.

@@ -12,6 +12,9 @@ use crate::jute::{Put, Reader, frame};
 use crate::mutant::plant;
 use crate::wire::client::ReplyHeader;
 
+/// The zxid and the error of a reply that has no body.
+pub(super) type Head = (HeaderZxid, ErrorCode);
+
 /// Who waits for a `sync`.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) enum SyncCaller {
@@ -70,7 +73,8 @@ impl Front {
             RequestState::Write { .. } | RequestState::Upgrade | RequestState::Sync { .. } | RequestState::Login => {
                 unreachable!("a request that is still in flight cannot be answered")
             }
-            RequestState::Read { op, len, ids } => {
+            RequestState::Read { op, len, ids, expected } => {
+                self.flow.output.count_queued(&mut self.conns[slot].account, 0, expected);
                 self.conns[slot].reads -= 1;
                 let mut bodies = core::mem::take(&mut self.conns[slot].bodies);
                 self.read(slot, xid, op, &bodies.bytes()[..len], ids, since, ctx);
@@ -94,7 +98,7 @@ impl Front {
                     });
                 });
                 conn.bodies.consume(len);
-                self.record_reply(slot, zxid, since, bytes, 1, ctx);
+                self.record_reply(slot, zxid, since, bytes, ctx);
             }
             RequestState::Done(mut reply) => {
                 let own = Zxid(i64::from_be_bytes(reply[8..16].try_into().expect("8 bytes")));
@@ -103,14 +107,9 @@ impl Front {
                 plant!(ctx.cfg.mutants, ReplyNamesOlderZxid => let zxid = own);
                 reply[8..16].copy_from_slice(&zxid.0.to_be_bytes());
                 let bytes = self.conns[slot].send(ctx.out, |out| out.extend_from_slice(&reply));
-                self.record_write_reply(slot, zxid, since, bytes, ctx);
+                self.record_write(slot, zxid, since, bytes, ctx);
             }
-            RequestState::Header { zxid, err } => {
-                let zxid = Self::header_zxid(zxid, ctx);
-                let header = ReplyHeader { xid, zxid, err };
-                let bytes = self.conns[slot].send(ctx.out, |out| header.encode_frame(out));
-                self.record_reply(slot, zxid, since, bytes, 1, ctx);
-            }
+            RequestState::Header { zxid, err } => self.send_header(slot, (xid, since), (zxid, err), ctx),
             RequestState::Token(token) => self.reply_token(slot, (xid, ErrorCode::Ok), token.as_ref(), since, ctx),
             RequestState::LoginRefused(err) => {
                 self.reply_token(slot, (xid, err), None, since, ctx);
@@ -118,17 +117,18 @@ impl Front {
                 return false;
             }
             RequestState::End { reply, why } => {
-                if let Some((zxid, err)) = reply {
-                    let zxid = Self::header_zxid(zxid, ctx);
-                    let header = ReplyHeader { xid, zxid, err };
-                    let bytes = self.conns[slot].send(ctx.out, |out| header.encode_frame(out));
-                    self.record_reply(slot, zxid, since, bytes, 1, ctx);
-                }
+                reply.into_iter().for_each(|reply| self.send_header(slot, (xid, since), reply, ctx));
                 self.drop_conn(slot, why, ctx);
                 return false;
             }
         }
         true
+    }
+
+    fn send_header(&mut self, slot: usize, (xid, since): (i32, Millis), head: Head, ctx: &mut FrontCtx<'_>) {
+        let zxid = if let HeaderZxid::Fixed(zxid) = head.0 { Zxid(zxid) } else { ctx.tree.last_zxid() };
+        let bytes = self.conns[slot].send(ctx.out, |out| ReplyHeader { xid, zxid, err: head.1 }.encode_frame(out));
+        self.record_reply(slot, zxid, since, bytes, ctx);
     }
 
     /// Sends the replies that are ready and resumes reading. Call this after a queued request completes or output
@@ -239,49 +239,26 @@ impl Front {
     }
 
     /// Updates the statistics after replying to a request that had no transaction.
-    pub(super) fn record_reply(
-        &mut self,
-        slot: usize,
-        zxid: Zxid,
-        since: Millis,
-        bytes: usize,
-        frames: u64,
-        ctx: &mut FrontCtx<'_>,
-    ) {
+    pub(super) fn record_reply(&mut self, slot: usize, zxid: Zxid, since: Millis, len: usize, ctx: &mut FrontCtx<'_>) {
         self.stats.reads.add(ctx.now.mono_ms - since);
-        self.count_reply(slot, zxid, since, bytes, frames, ctx);
+        self.count_reply(slot, zxid, since, len, ctx);
     }
 
     /// Updates the statistics after replying to a request that had a transaction.
-    pub(super) fn record_write_reply(
-        &mut self,
-        slot: usize,
-        zxid: Zxid,
-        since: Millis,
-        bytes: usize,
-        ctx: &mut FrontCtx<'_>,
-    ) {
+    pub(super) fn record_write(&mut self, slot: usize, zxid: Zxid, since: Millis, len: usize, ctx: &mut FrontCtx<'_>) {
         self.stats.updates.add(ctx.now.mono_ms - since);
-        self.count_reply(slot, zxid, since, bytes, 1, ctx);
+        self.count_reply(slot, zxid, since, len, ctx);
     }
 
-    fn count_reply(
-        &mut self,
-        slot: usize,
-        zxid: Zxid,
-        since: Millis,
-        bytes: usize,
-        frames: u64,
-        ctx: &mut FrontCtx<'_>,
-    ) {
-        self.count_sent(slot, bytes, frames);
+    fn count_reply(&mut self, slot: usize, zxid: Zxid, since: Millis, bytes: usize, ctx: &mut FrontCtx<'_>) {
+        self.count_sent(slot, bytes, 1);
         let latency = ctx.now.mono_ms - since;
         self.report_if_slow(slot, latency, ctx);
         self.stats.latency.add(latency);
         self.stats.record_response_size(bytes);
         let conn = &mut self.conns[slot];
         conn.seen = conn.seen.max(zxid);
-        conn.replied_at = ctx.now.mono_ms;
+        (conn.replied_at, conn.is_replying) = (ctx.now.mono_ms, true);
         let stats = &mut conn.stats;
         stats.last_zxid = zxid;
         stats.last_response = ctx.now.mono_ms;

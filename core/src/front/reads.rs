@@ -13,15 +13,18 @@ use crate::front::spool::Sink;
 use crate::front::xids::Xids;
 use crate::front::{Front, FrontCtx};
 use crate::ids::Millis;
+use crate::jute::{Put, frame};
 use crate::mutant::plant;
 use crate::request::read::set_watches::{BATCH_BYTES, batches};
 use crate::request::read::{ReadContext, ReadDialect, StagedRead};
 use crate::wire::client::{ReplyHeader, Request};
 use crate::wire::opcode::{Opcode, ReadOp};
-use crate::wire::records::op;
+use crate::wire::records::{Stat, op};
 
 /// A read is expensive if its work exceeds this amount, or the budget of a turn if that is less.
 const EXPENSIVE_WORK: Size = Size { usual: 64 << 10, tiny: 512 };
+/// The size of the reply to a getData besides the value, in bytes.
+const VALUE_REPLY_BYTES: usize = 8 + ReplyHeader::LEN + Stat::LEN;
 
 impl Front {
     /// Returns the context for a read with the first `ids` identities of a connection.
@@ -68,7 +71,8 @@ impl Front {
         let has_batches = matches!(code, op::SET_WATCHES | op::SET_WATCHES2) && body.len() > 2 * BATCH_BYTES;
         // An estimate costs a second lookup, which the usual read is spared.
         let may_be_divided = has_batches || code == op::MULTI_READ;
-        let is_usual = !is_queued && allowance.is_none() && !may_be_divided && self.flow.output.has_ample_room();
+        let has_room = code == op::GET_DATA || self.flow.output.has_ample_room();
+        let is_usual = !is_queued && allowance.is_none() && !may_be_divided && has_room;
         if is_usual || self.lacks_enforced_auth(slot, ctx.cfg) {
             return Ok(());
         }
@@ -82,22 +86,27 @@ impl Front {
         if is_expensive {
             self.charge(slot, work);
         }
-        if is_queued && is_expensive {
-            // A queued read runs as soon as the write before it is applied, whatever the budget and the memory.
+        let (conn, expected) = (&mut self.conns[slot], estimate.map_or(0, |estimate| estimate.bytes));
+        // A queued read runs as soon as the write before it is applied, whatever the budget and the memory.
+        if is_queued && (is_expensive || conn.account.backlog() + expected > self.flow.output.window(&conn.account)) {
             return Err(Wait::Replies);
         }
         if allowance.is_some_and(|allowance| cost > allowance) {
             return Err(Wait::Turn);
         }
+        if is_queued || code == op::GET_DATA {
+            conn.expected_bytes = expected;
+            return Ok(());
+        }
         let is_unsure = estimate.is_some_and(|e| e.is_open_ended) && !self.flow.output.has_room_for_results();
         let most = (is_unsure && is_expensive).then(|| self.reading(slot, ids, ctx).0.most_bytes(code, body, dialect));
-        let (connections, output, account) = (self.conns.len(), &mut self.flow.output, &mut self.conns[slot].account);
+        let (output, account) = (&mut self.flow.output, &mut self.conns[slot].account);
         let Some(estimate) = estimate else {
             output.stage(account, Box::new(StagedRead::oversized()));
             return Ok(());
         };
-        let bytes = if estimate.is_list { estimate.bytes.min(output.rooms().list) } else { estimate.bytes };
-        output.reserve(account, bytes, connections)?;
+        let most_of_list = output.list_bytes(account) + ctx.tree.listing_bytes();
+        output.reserve(account, if estimate.is_list { estimate.bytes.min(most_of_list) } else { estimate.bytes })?;
         if let Some(most) = most {
             output.reserve_large(account, most)?;
         }
@@ -118,6 +127,7 @@ impl Front {
         self.flow.output.stage(&mut conn.account, staged);
         let Some(batch) = batch else { return Ok(()) };
         let (ids, mut missed) = (conn.ids.len(), Vec::new());
+        self.filter_spool(slot, ctx);
         let (mut reading, xids, mut sink) = self.reading(slot, ids, ctx);
         let events = reading.restore_batch(&batch, &mut missed);
         if events > 0 {
@@ -165,10 +175,16 @@ impl Front {
         ctx: &mut FrontCtx<'_>,
     ) {
         let (staged, dialect, cfg) = (self.take_staged(slot), self.dialect(slot, ctx), ctx.cfg);
-        let (code, list_bytes) = (op.code(), self.flow.output.rooms().list);
+        let (code, conn, output) = (op.code(), &self.conns[slot], &self.flow.output);
+        let (window, list_bytes) = (output.window(&conn.account), output.list_bytes(&conn.account));
+        let room = window.saturating_sub(conn.account.undrained() + conn.spool.rest_bytes).max(output.least_piece());
+        if matches!(code, op::ADD_WATCH | op::REMOVE_WATCHES | op::SET_WATCHES2) {
+            self.filter_spool(slot, ctx);
+        }
         let (mut reading, xids, mut sink) = self.reading(slot, ids, ctx);
         let (mut err, mut frames, mut unsent) = (ErrorCode::Ok, 1, 0);
-        let bytes = if let Some(staged) = staged {
+        let mut long_value = None;
+        let mut bytes = if let Some(staged) = staged {
             let pieces;
             (err, pieces) = match op {
                 ReadKind::ZooKeeper(ReadOp::SetWatches | ReadOp::SetWatches2) => (ErrorCode::Ok, Vec::new()),
@@ -178,6 +194,22 @@ impl Front {
             let head = xids.send_head(&mut sink, ReplyHeader { xid, zxid: reading.zxid, err }, len);
             pieces.into_iter().for_each(|piece| sink.send_shared(piece));
             head + len
+        } else if let Some((path, node)) = reading.stored_value(code, body) {
+            let (header, value) = (ReplyHeader { xid, zxid: reading.zxid, err }, node.data());
+            let len = value.map_or(0, <[u8]>::len);
+            reading.work.set(reading.work.get() + len + VALUE_REPLY_BYTES);
+            if len <= room {
+                xids.send(&mut sink, |out| {
+                    frame(out, |out| {
+                        header.encode(out);
+                        out.put_buffer(value);
+                        node.stat().encode(out);
+                    });
+                })
+            } else {
+                (unsent, long_value) = (len, Some((path, node.stat())));
+                xids.send_head(&mut sink, header, 4 + len + Stat::LEN) + sink.send_with(|out| out.put_len(len))
+            }
         } else if let Some(list) = reading.long_list(code, body, dialect, list_bytes) {
             let len = list.bytes();
             let head = xids.send_head(&mut sink, ReplyHeader { xid, zxid: reading.zxid, err }, len);
@@ -204,14 +236,24 @@ impl Front {
         };
         let work = reading.work.get();
         self.charge(slot, work);
+        if let Some((path, stat)) = &long_value {
+            self.spool_value(slot, path, unsent);
+            let conn = &mut self.conns[slot];
+            bytes +=
+                Sink { link: conn.link, outbox: ctx.out, spool: &mut conn.spool }.send_with(|out| stat.encode(out));
+        }
         if let (ErrorCode::Ok, Some(Opcode::Read(op))) = (err, Opcode::of(code)) {
             self.namespaces.record_read(op, body, bytes + unsent);
         }
-        let zxid = ctx.tree.last_zxid();
-        self.record_reply(slot, zxid, since, bytes, frames, ctx);
+        // The reply to a setWatches follows the events that its client has missed.
+        self.count_sent(slot, 0, frames - 1);
+        self.record_reply(slot, ctx.tree.last_zxid(), since, bytes, ctx);
         if unsent > 0 {
             self.stats.record_response_size(bytes + unsent);
-            self.begin_listing(slot, ctx);
+            if long_value.is_none() {
+                self.begin_listing(slot, ctx);
+            }
+            self.send_spooled(slot, window, ctx);
         }
     }
 }

@@ -8,15 +8,18 @@ use crate::error::{CloseReason, DecodeError, ErrorCode};
 use crate::front::conn::{Conn, HeaderZxid, PendingRequest, ReadKind, RequestState, Stage};
 use crate::front::handshake::FirstFrame;
 use crate::front::hold::Submission;
+use crate::front::queue::Head;
 use crate::front::{Front, FrontCtx, FrontEffect, FrontEffects, SyncCaller};
-use crate::ids::{SessionId, Zxid};
+use crate::ids::SessionId;
 use crate::jute::Reader;
 use crate::mutant::plant;
 use crate::request::QueuedRequest;
+use crate::request::read::Parts;
 use crate::session::Origin;
-use crate::wire::client::{MultiHeader, RequestHeader, check_write};
+use crate::wire::client::keeper::{self, Operation};
+use crate::wire::client::{Request, RequestHeader, check_write};
 use crate::wire::opcode::{Opcode, WriteOp};
-use crate::wire::records::{Acl, Id};
+use crate::wire::records::{Id, op};
 
 impl Front {
     /// Handles the complete frames at the start of `buf` until a limit is reached. Returns the number of bytes
@@ -38,7 +41,10 @@ impl Front {
                     FirstFrame::Consumed(n) => at += n,
                     FirstFrame::Closed => return None,
                 },
-                Stage::Live if self.conns[slot].is_held() => break,
+                Stage::Live if self.conns[slot].is_held() => match self.answer_held_ping(slot, rest, ctx) {
+                    Some(used) => at += used,
+                    None => break,
+                },
                 Stage::Live => {
                     if rest.is_empty() || self.obstacle(slot, rest, ctx).is_some() {
                         break;
@@ -54,16 +60,8 @@ impl Front {
                         }
                     };
                     let Some(frame) = rest.get(4..4 + len) else { break };
-                    if self.conns[slot].is_answered_ping(at, frame) {
-                        at += 4 + len;
-                        continue;
-                    }
                     if let Err(wait) = self.admit(slot, frame, ctx) {
                         self.begin_wait(slot, wait, ctx.now.mono_ms);
-                        // A client whose request has to wait is active, unless that request is an old one.
-                        let conn = &self.conns[slot];
-                        touched |=
-                            !conn.account.is_read_past() && !conn.moved && !self.lacks_enforced_auth(slot, ctx.cfg);
                         break;
                     }
                     at += 4 + len;
@@ -125,20 +123,14 @@ impl Front {
         if !matches!(op, Some(Opcode::Auth | Opcode::Sasl)) {
             if self.lacks_enforced_auth(slot, ctx.cfg) {
                 let reply = Some((HeaderZxid::Fixed(0), ErrorCode::SessionClosedRequireSaslAuth));
-                return self.close_after_pending(
-                    slot,
-                    xid,
-                    reply,
-                    CloseReason::Refused("authentication is enforced, and the client has not authenticated"),
-                    ctx,
-                );
+                let why = CloseReason::Refused("authentication is enforced, and the client has not authenticated");
+                return self.close_after_pending(slot, xid, reply, why, ctx);
             }
             *touched = true;
             if self.has_waited_too_long(slot, op, ctx) {
                 self.stats.throttled += 1;
                 self.take_staged(slot);
-                let state = RequestState::Header { zxid: HeaderZxid::Last, err: ErrorCode::ThrottledOp };
-                return self.enqueue(slot, xid, state, ctx);
+                return self.answer(slot, xid, ErrorCode::ThrottledOp, ctx);
             }
         }
         let (is_sampled, sent) = (self.count_request(slot, code), self.stats.bytes_sent);
@@ -161,16 +153,13 @@ impl Front {
         match Opcode::of(code) {
             Some(Opcode::Read(op)) => self.on_read(slot, xid, ReadKind::ZooKeeper(op), body, ctx),
             Some(Opcode::Write(op)) => self.on_write(slot, xid, op, body, ctx),
-            Some(Opcode::Ping) => {
-                let state = RequestState::Header { zxid: HeaderZxid::Last, err: ErrorCode::Ok };
-                self.enqueue(slot, crate::wire::client::xid::PING, state, ctx)
-            }
+            Some(Opcode::Ping) => self.answer(slot, crate::wire::client::xid::PING, ErrorCode::Ok, ctx),
             Some(Opcode::Auth) => self.on_auth(slot, xid, body, ctx),
             Some(Opcode::Sasl) => self.on_sasl(slot, xid, body, ctx),
             Some(Opcode::CloseSession) => self.on_close(slot, xid, ctx),
             // No client library sends a check outside a multi, so a read-only server may treat it like any write
             // (docs/protocol/client.md 14).
-            Some(Opcode::Check) if self.is_read_only() => self.refuse_write(slot, xid, ctx),
+            Some(Opcode::Check) if self.is_read_only() => self.answer(slot, xid, ErrorCode::NotReadOnly, ctx),
             // Reject a check outside a multi, server-internal opcodes (docs/protocol/client.md 8.4) and unknown
             // opcodes.
             Some(Opcode::Check | Opcode::CreateSession | Opcode::DeleteContainer | Opcode::Error) | None => {
@@ -189,7 +178,9 @@ impl Front {
         } else {
             conn.bodies.push(body);
             conn.reads += 1;
-            let state = RequestState::Read { op, len: body.len(), ids };
+            let expected = core::mem::take(&mut conn.expected_bytes);
+            self.flow.output.count_queued(&mut conn.account, expected, 0);
+            let state = RequestState::Read { op, len: body.len(), ids, expected };
             conn.pending.push_back(PendingRequest { xid, since: ctx.now.mono_ms, state });
         }
         true
@@ -197,15 +188,15 @@ impl Front {
 
     fn on_write(&mut self, slot: usize, xid: i32, op: WriteOp, body: &[u8], ctx: &mut FrontCtx<'_>) -> bool {
         if self.is_read_only() {
-            return self.refuse_write(slot, xid, ctx);
+            return self.answer(slot, xid, ErrorCode::NotReadOnly, ctx);
         }
         if check_write(op, body).is_err() {
             // A malformed write is not submitted, because a Java leader would mishandle it (docs/protocol/client.md
             // 8.3). A malformed multi is the exception and is still submitted.
-            let state = RequestState::Header { zxid: HeaderZxid::Last, err: ErrorCode::MarshallingError };
-            return self.enqueue(slot, xid, state, ctx);
+            return self.answer(slot, xid, ErrorCode::MarshallingError, ctx);
         }
-        let local_session = self.conns[slot].local && creates_ephemeral(op, body) && !self.try_upgrade(slot, ctx);
+        let local_session =
+            self.conns[slot].local && creates_ephemeral(op.code(), body) && !self.try_upgrade(slot, ctx);
         if let Some(err) = self.eager_acl_error(slot, op, body, ctx) {
             return self.enqueue(slot, xid, RequestState::Header { zxid: HeaderZxid::Fixed(0), err }, ctx);
         }
@@ -216,20 +207,14 @@ impl Front {
             }
             RequestState::Sync { len: body.len() }
         } else {
-            RequestState::Write {
-                op: Opcode::Write(op),
-                len: body.len(),
-                local_session,
-                keeper: None,
-                submission: None,
-            }
+            RequestState::write(Opcode::Write(op), body, local_session, None)
         };
         self.submit_and_queue(slot, xid, op.code(), body, state, ctx)
     }
 
-    fn refuse_write(&mut self, slot: usize, xid: i32, ctx: &mut FrontCtx<'_>) -> bool {
-        let state = RequestState::Header { zxid: HeaderZxid::Last, err: ErrorCode::NotReadOnly };
-        self.enqueue(slot, xid, state, ctx)
+    /// Queues a reply that has no body. Returns whether the connection is still open.
+    pub(super) fn answer(&mut self, slot: usize, xid: i32, err: ErrorCode, ctx: &mut FrontCtx<'_>) -> bool {
+        self.enqueue(slot, xid, RequestState::Header { zxid: HeaderZxid::Last, err }, ctx)
     }
 
     /// Upgrades a local session to a global one, with a createSession transaction ahead of the request that needs the
@@ -258,13 +243,7 @@ impl Front {
             return self.close_after_pending(slot, xid, reply, CloseReason::Done, ctx);
         }
         self.conns[slot].stage = Stage::Closing;
-        let state = RequestState::Write {
-            op: Opcode::CloseSession,
-            len: 0,
-            local_session: false,
-            keeper: None,
-            submission: None,
-        };
+        let state = RequestState::write(Opcode::CloseSession, &[], false, None);
         self.submit_and_queue(slot, xid, Opcode::CloseSession.code(), &[], state, ctx)
     }
 
@@ -310,20 +289,12 @@ impl Front {
         &mut self,
         slot: usize,
         xid: i32,
-        reply: Option<(HeaderZxid, ErrorCode)>,
+        reply: Option<Head>,
         reason: CloseReason,
         ctx: &mut FrontCtx<'_>,
     ) -> bool {
         self.conns[slot].stage = Stage::Closing;
         self.enqueue(slot, xid, RequestState::End { reply, why: reason }, ctx)
-    }
-
-    /// Returns the zxid for the header of a reply that is sent now.
-    pub(super) fn header_zxid(zxid: HeaderZxid, ctx: &FrontCtx<'_>) -> Zxid {
-        match zxid {
-            HeaderZxid::Last => ctx.tree.last_zxid(),
-            HeaderZxid::Fixed(zxid) => Zxid(zxid),
-        }
     }
 }
 
@@ -344,64 +315,15 @@ impl Conn {
     }
 }
 
-/// Returns whether a request creates an ephemeral znode, by the rule ZooKeeper uses to upgrade local sessions: create
-/// (opcode 1) or create2 (15), alone or in a multi (docs/protocol/client.md 2.6).
-fn creates_ephemeral(op: WriteOp, body: &[u8]) -> bool {
-    let mut r = Reader::new(body);
-    match op {
-        WriteOp::Create | WriteOp::Create2 => create_flags(&mut r).is_ok_and(is_ephemeral),
-        WriteOp::Multi => multi_creates_ephemeral(&mut r).unwrap_or(false),
-        WriteOp::CreateContainer
-        | WriteOp::CreateTtl
-        | WriteOp::Delete
-        | WriteOp::SetData
-        | WriteOp::SetAcl
-        | WriteOp::Reconfig
-        | WriteOp::Sync => false,
-    }
-}
-
-pub(super) const fn is_ephemeral(flags: i32) -> bool {
-    matches!(flags, 1 | 3)
-}
-
-fn create_flags(r: &mut Reader<'_>) -> Result<i32, DecodeError> {
-    r.buffer()?;
-    r.buffer()?;
-    Acl::decode_list(r)?;
-    r.i32()
-}
-
-fn multi_creates_ephemeral(r: &mut Reader<'_>) -> Result<bool, DecodeError> {
-    loop {
-        let header = MultiHeader::decode(r)?;
-        if header.done {
-            return Ok(false);
-        }
-        match Opcode::of(header.op) {
-            Some(Opcode::Write(WriteOp::Create | WriteOp::Create2)) => {
-                if is_ephemeral(create_flags(r)?) {
-                    return Ok(true);
-                }
-            }
-            Some(Opcode::Write(WriteOp::CreateContainer)) => {
-                create_flags(r)?;
-            }
-            Some(Opcode::Write(WriteOp::CreateTtl)) => {
-                create_flags(r)?;
-                r.i64()?;
-            }
-            Some(Opcode::Write(WriteOp::Delete) | Opcode::Check) => {
-                r.buffer()?;
-                r.i32()?;
-            }
-            Some(Opcode::Write(WriteOp::SetData)) => {
-                r.buffer()?;
-                r.buffer()?;
-                r.i32()?;
-            }
-            // Any other operation makes the whole multi fail.
-            _ => return Ok(false),
-        }
+/// Returns whether a write creates an ephemeral znode, alone or in a multi, by the rule with which ZooKeeper upgrades
+/// local sessions (docs/protocol/client.md 2.6).
+pub(super) fn creates_ephemeral(code: i32, body: &[u8]) -> bool {
+    let is_ephemeral = |part: Operation<'_>| {
+        matches!(part, Operation::Standard(Request::Create(create)) | Operation::CreateIfNotExists(create)
+            if matches!(create.op, op::CREATE | op::CREATE2) && matches!(create.flags, 1 | 3))
+    };
+    match code {
+        op::MULTI | keeper::op::FORWARDED_MULTI => Parts::new(body).any(|part| is_ephemeral(part.operation)),
+        _ => Operation::decode(code, body).is_ok_and(is_ephemeral),
     }
 }

@@ -182,7 +182,7 @@ impl Front {
                 out.put_buffer(token.map(|token| &*token.0));
             });
         });
-        self.record_reply(slot, Zxid::ZERO, since, bytes, 1, ctx);
+        self.record_reply(slot, Zxid::ZERO, since, bytes, ctx);
     }
 }
 

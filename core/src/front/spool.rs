@@ -1,12 +1,13 @@
-//! The output that has not been passed to the driver yet, because its connection is held or its client is behind.
+//! The output that has not been passed to the driver yet, because its connection is held or its window is full.
 //!
-//! One transaction can cause thousands of events for each of many watchers. A connection therefore passes only a window
-//! of events to the driver. The others are encoded once, in the [`EventLog`], and its [`Spool`] refers to them. Replies
-//! queue up behind them, which keeps the order. The rest of a long list of children is likewise encoded only as the client
-//! reads it.
+//! A spool refers to events, long values and long lists of children, and produces their bytes as its client reads.
+//! Other replies queue up behind them, which keeps the order.
 
+mod crowds;
 mod invariants;
 mod lists;
+mod log;
+mod values;
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -16,152 +17,28 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::event::Outbox;
-use crate::front::size::Size;
 use crate::front::{Front, FrontCtx};
 use crate::ids::LinkId;
-use crate::knob::Knobs;
-use crate::slots::Slots;
 use crate::tree::Listing;
 use crate::wire::client::{EventKind, next_frame};
+use crowds::Cursor;
+pub(super) use log::Log;
+use log::{Run, Sequence};
 
-/// The largest unit in which the memory of events is allocated and freed, in bytes.
-const CHUNK_BYTES: Size = Size { usual: 32 << 10, tiny: 128 };
-/// The memory of one entry of a spool, in bytes.
-const SEGMENT_BYTES: usize = 16;
 /// A shared buffer of at most this many bytes is copied into a spool.
 const COPIED_BYTES: usize = 16 << 10;
 
-/// Consecutive events in one chunk of the log.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(super) struct Run {
-    chunk: u32,
-    start: u32,
-    end: u32,
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-struct Chunk {
-    frames: Vec<u8>,
-    /// The number of runs that refer to the chunk.
-    users: usize,
-    /// Later chunks have higher numbers.
-    number: u64,
-}
-
-/// The encoded events that some connection has yet to send.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct EventLog {
-    chunks: Slots<Chunk>,
-    chunk_bytes: usize,
-    chunks_made: u64,
-    /// The chunks that are being filled. Recursive watchers get no events about children, so these go into a chunk of
-    /// their own, where they do not interrupt the runs of the others.
-    open: [Option<usize>; 2],
-    /// The memory of the chunks and of the runs.
-    bytes: usize,
-    /// The bytes that the current transaction has added.
-    txn_bytes: usize,
-    /// The most bytes that one transaction has added since the log was empty.
-    largest_txn_bytes: usize,
-}
-
-impl EventLog {
-    /// Creates a log whose chunks are small in relation to this limit on output.
-    pub(super) fn new(limit: usize, knobs: Knobs) -> Self {
-        Self {
-            chunks: Slots::new(),
-            chunk_bytes: CHUNK_BYTES.get(knobs).min(limit / 16),
-            chunks_made: 0,
-            open: [None; 2],
-            bytes: 0,
-            txn_bytes: 0,
-            largest_txn_bytes: 0,
-        }
-    }
-
-    pub(super) const fn bytes(&self) -> usize {
-        self.bytes
-    }
-
-    /// Returns the memory that counts towards the limit on output. No client can read during a transaction, so the
-    /// events of one may exceed it.
-    pub(super) const fn counted_bytes(&self) -> usize {
-        self.bytes.saturating_sub(self.largest_txn_bytes)
-    }
-
-    pub(super) const fn begin_transaction(&mut self) {
-        self.txn_bytes = 0;
-    }
-
-    /// Stores the frame of an event. The caller must release the run.
-    pub(super) fn append(&mut self, kind: EventKind, frame: &[u8]) -> Run {
-        let open = &mut self.open[usize::from(kind == EventKind::ChildrenChanged)];
-        open.take_if(|at| self.chunks[*at].frames.len() + frame.len() > self.chunk_bytes);
-        let at = *open.get_or_insert_with(|| {
-            self.chunks_made += 1;
-            let frames = Vec::with_capacity(self.chunk_bytes.max(frame.len()));
-            self.chunks.insert(Chunk { frames, users: 0, number: self.chunks_made })
-        });
-        let start = self.chunks[at].frames.len();
-        self.chunks[at].frames.extend_from_slice(frame);
-        self.bytes += frame.len();
-        self.txn_bytes += frame.len();
-        self.largest_txn_bytes = self.largest_txn_bytes.max(self.txn_bytes);
-        let run = Run { chunk: at as u32, start: start as u32, end: (start + frame.len()) as u32 };
-        self.retain(run);
-        run
-    }
-
-    fn retain(&mut self, run: Run) {
-        self.chunks[run.chunk as usize].users += 1;
-        self.bytes += SEGMENT_BYTES;
-    }
-
-    pub(super) fn release(&mut self, run: Run) {
-        let at = run.chunk as usize;
-        self.bytes -= SEGMENT_BYTES;
-        self.chunks[at].users -= 1;
-        if self.chunks[at].users == 0 {
-            self.bytes -= self.chunks.remove(at).frames.len();
-            self.open = self.open.map(|open| open.filter(|open| *open != at));
-        }
-        if self.bytes == 0 {
-            self.largest_txn_bytes = 0;
-        }
-    }
-
-    /// Releases the events in the spool of a removed connection.
-    pub(super) fn release_all(&mut self, spool: &Spool) {
-        spool.runs().for_each(|run| self.release(run));
-    }
-
-    /// Returns a number that is lower the older the first event in this spool is, or `None` if it has no events.
-    pub(super) fn position(&self, spool: &Spool) -> Option<u64> {
-        spool.runs().next().map(|run| self.chunks[run.chunk as usize].number)
-    }
-
-    /// Returns the first frames of a run, up to the one that reaches `bytes`, and their number.
-    fn first_frames(&self, run: Run, bytes: usize) -> (&[u8], u64) {
-        let frames = &self.chunks[run.chunk as usize].frames[run.start as usize..run.end as usize];
-        let (mut end, mut count) = (0, 0);
-        while end < bytes
-            && let Ok(Some(frame)) = next_frame(&frames[end..], usize::MAX)
-        {
-            end += 4 + frame.len();
-            count += 1;
-        }
-        (&frames[..end], count)
-    }
-}
-
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum Segment {
-    Events(Run),
+    /// Events. If they have yet to be filtered (see `crowds`), with the number of identities that count for that.
+    Events(Run, Option<u16>),
     /// Frames for this connection alone. The box keeps the other segments small.
     #[allow(clippy::box_collection)]
     Replies(Box<Vec<u8>>),
     /// A part of a reply.
     Shared(Box<Bytes>),
+    /// The rest of a value.
+    Value(Run),
     /// The rest of a list of children.
     Listing(Box<Listing>),
 }
@@ -170,10 +47,13 @@ enum Segment {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Spool {
     segments: VecDeque<Segment>,
-    event_bytes: usize,
-    reply_bytes: usize,
-    /// The bytes that the listings have yet to send.
-    listed_bytes: usize,
+    /// The bytes of the events, including those that filtering will drop.
+    pub(super) event_bytes: usize,
+    pub(super) reply_bytes: usize,
+    /// The bytes that the values and listings have yet to send.
+    pub(super) rest_bytes: usize,
+    /// The end of the events for crowds that the connection has got, or does not need.
+    pub(super) cursor: Cursor,
     /// Whether nothing may be sent, because the connection is held through a leader change.
     pub(super) is_held: bool,
 }
@@ -188,23 +68,20 @@ impl Spool {
         self.is_empty() && !self.is_held
     }
 
-    /// Returns the bytes of events and lists, which count as the connection's output only once they are sent.
-    pub(super) const fn deferred_bytes(&self) -> usize {
-        self.event_bytes + self.listed_bytes
+    pub(super) fn runs(&self) -> impl Iterator<Item = Run> {
+        self.segments.iter().filter_map(|segment| match segment {
+            Segment::Events(run, _) | Segment::Value(run) => Some(*run),
+            _ => None,
+        })
     }
 
-    fn runs(&self) -> impl Iterator<Item = Run> {
-        self.segments.iter().filter_map(|segment| if let Segment::Events(run) = segment { Some(*run) } else { None })
-    }
-
-    fn push_events(&mut self, run: Run, log: &mut EventLog) {
-        self.event_bytes += (run.end - run.start) as usize;
+    fn push_events(&mut self, run: Run, filter: Option<u16>, log: &mut Log) {
+        self.event_bytes += run.len();
         match self.segments.back_mut() {
-            Some(Segment::Events(last)) if (last.chunk, last.end) == (run.chunk, run.start) => last.end = run.end,
-            _ => {
-                log.retain(run);
-                self.segments.push_back(Segment::Events(run));
+            Some(Segment::Events(last, ids)) if (last.chunk, last.end, *ids) == (run.chunk, run.start, filter) => {
+                last.end = run.end;
             }
+            _ => self.segments.push_back(Segment::Events(log.retain(run), filter)),
         }
     }
 
@@ -262,29 +139,29 @@ impl Front {
         stored: &mut Option<Run>,
         ctx: &mut FrontCtx<'_>,
     ) {
-        let window = self.flow.output.window(self.conns.len());
         let conn = &mut self.conns[slot];
-        if conn.spool.is_bypassed() && conn.account.undrained() < window {
+        if conn.spool.is_bypassed() && conn.account.undrained() <= self.flow.output.event_window() {
             let bytes = conn.send(ctx.out, |out| out.extend_from_slice(frame));
             self.count_sent(slot, bytes, 1);
             self.stats.event_bytes += bytes as u64;
         } else {
-            let run = *stored.get_or_insert_with(|| self.events.append(kind, frame));
-            conn.spool.push_events(run, &mut self.events);
+            let sequence = if kind == EventKind::ChildrenChanged { Sequence::Children } else { Sequence::Znodes };
+            let run = *stored.get_or_insert_with(|| self.log.append(sequence, frame, 0));
+            conn.spool.push_events(run, None, &mut self.log);
         }
     }
 
-    /// Passes a connection's spooled output to the driver until its window is full.
-    pub(super) fn send_spooled(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
+    /// Passes a connection's spooled output to the driver until that has more than `window` bytes.
+    pub(super) fn send_spooled(&mut self, slot: usize, window: usize, ctx: &mut FrontCtx<'_>) {
         loop {
-            let window = self.flow.output.window(self.conns.len());
             let conn = &mut self.conns[slot];
-            let room = window.saturating_sub(conn.account.undrained().saturating_sub(conn.spool.reply_bytes));
-            let is_deferred = matches!(conn.spool.segments.front(), Some(Segment::Events(_) | Segment::Listing(_)));
-            if conn.is_held() || (room == 0 && is_deferred) {
+            let room = (window + 1).saturating_sub(conn.account.undrained() - conn.spool.reply_bytes);
+            let is_encoded = matches!(conn.spool.segments.front(), Some(Segment::Replies(_) | Segment::Shared(_)));
+            if conn.is_held() || (room == 0 && !is_encoded) {
                 break;
             }
             let Some(segment) = conn.spool.segments.pop_front() else { break };
+            let piece = room.max(self.flow.output.least_piece());
             match segment {
                 Segment::Replies(frames) => {
                     conn.spool.reply_bytes -= frames.len();
@@ -294,20 +171,13 @@ impl Front {
                     conn.spool.reply_bytes -= bytes.len();
                     ctx.out.send_shared(conn.link, *bytes);
                 }
-                Segment::Listing(listing) => self.send_listed(slot, listing, ctx),
-                Segment::Events(mut run) => {
-                    let (frames, count) = self.events.first_frames(run, room);
-                    let mut sink = Sink { link: conn.link, outbox: ctx.out, spool: &mut Spool::default() };
-                    let bytes = conn.xids.send(&mut sink, |out| out.extend_from_slice(frames));
-                    conn.spool.event_bytes -= frames.len();
-                    run.start += frames.len() as u32;
-                    if run.start < run.end {
-                        conn.spool.segments.push_front(Segment::Events(run));
-                    } else {
-                        self.events.release(run);
+                Segment::Value(run) => self.send_value(slot, run, piece, ctx),
+                Segment::Listing(listing) => self.send_listed(slot, listing, piece, ctx),
+                Segment::Events(run, None) => self.send_events(slot, run, room, ctx),
+                Segment::Events(run, Some(ids)) => {
+                    if let Some(own) = conn.filter(run, ids, &mut self.log, ctx) {
+                        self.send_events(slot, own, room, ctx);
                     }
-                    self.count_sent(slot, bytes, count);
-                    self.stats.event_bytes += bytes as u64;
                 }
             }
         }
@@ -315,5 +185,26 @@ impl Front {
         if spool.is_empty() {
             spool.segments = VecDeque::new();
         }
+    }
+
+    /// Sends the events of a run that was first in its spool, up to the one that reaches `room` bytes.
+    fn send_events(&mut self, slot: usize, run: Run, room: usize, ctx: &mut FrontCtx<'_>) {
+        let frames = &self.log.chunks[run.chunk as usize].bytes[run.start as usize..run.end as usize];
+        let (conn, mut end, mut count) = (&mut self.conns[slot], 0, 0);
+        while end < room
+            && let Ok(Some(frame)) = next_frame(&frames[end..], usize::MAX)
+        {
+            (end, count) = (end + 4 + frame.len(), count + 1);
+        }
+        let mut sink = Sink { link: conn.link, outbox: ctx.out, spool: &mut Spool::default() };
+        let bytes = conn.xids.send(&mut sink, |out| out.extend_from_slice(&frames[..end]));
+        conn.spool.event_bytes -= end;
+        if end < run.len() {
+            conn.spool.segments.push_front(Segment::Events(Run { start: run.start + end as u32, ..run }, None));
+        } else {
+            self.log.release(run);
+        }
+        self.count_sent(slot, bytes, count);
+        self.stats.event_bytes += bytes as u64;
     }
 }

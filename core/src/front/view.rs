@@ -13,7 +13,6 @@ use crate::front::namespaces::{Namespaces, Usage};
 use crate::front::operations::OperationCounts;
 use crate::histogram::Histogram;
 use crate::ids::{LinkId, Millis, SessionId, Zxid};
-use crate::wire::client::EventKind;
 
 /// Latencies of requests in ms since the last reset.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,6 +64,8 @@ pub struct FrontStats {
     pub rate_limited: u64,
     /// The total time for which rate limits delayed requests, in ms.
     pub rate_delay_ms: u64,
+    /// The number of requests that ran earlier than a rate limit allows, so that their clients stayed connected.
+    pub rate_overruns: u64,
     /// The number of times a read had to wait for memory for its reply.
     pub buffer_waits: u64,
     /// The number of connections closed at a limit on the output, input or watches of all connections.
@@ -96,49 +97,43 @@ pub struct FrontStats {
 }
 
 impl FrontStats {
-    pub(super) const fn new() -> Self {
-        Self {
-            received: 0,
-            sent: 0,
-            latency: Latency { min: 0, max: 0, total: 0, count: 0 },
-            auth_failed: 0,
-            rejected: 0,
-            handshakes: 0,
-            waited: 0,
-            stale: 0,
-            throttled: 0,
-            yielded: 0,
-            rate_limited: 0,
-            rate_delay_ms: 0,
-            buffer_waits: 0,
-            evicted: 0,
-            response_last: -1,
-            response_min: -1,
-            response_max: -1,
-            bytes_received: 0,
-            bytes_sent: 0,
-            event_bytes: 0,
-            updates: Histogram::NONE,
-            reads: Histogram::NONE,
-            fired: [Histogram::NONE; 4],
-            operations: OperationCounts::NONE,
-            failover: FailoverStats::NONE,
-        }
-    }
-    pub(super) fn record_fired(&mut self, events: &[(LinkId, EventKind)]) {
-        let mut counts = [0; 4];
-        events.iter().for_each(|(_, kind)| counts[*kind as usize - 1] += 1);
-        self.fired
-            .iter_mut()
-            .zip(counts)
-            .filter(|(_, count)| *count > 0)
-            .for_each(|(histogram, count)| histogram.add(count));
+    pub(super) fn new() -> Self {
+        Self { response_last: -1, response_min: -1, response_max: -1, ..Self::default() }
     }
     pub(super) fn record_response_size(&mut self, bytes: usize) {
         let bytes = bytes as i64;
         self.response_last = bytes;
         self.response_min = if self.response_min < 0 { bytes } else { self.response_min.min(bytes) };
         self.response_max = self.response_max.max(bytes);
+    }
+}
+
+/// The statistics of one connection since the last reset. Times are in ms of the monotonic clock.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct ConnStats {
+    /// When the connection was established.
+    pub established: Millis,
+    /// The number of packets received from the client.
+    pub received: u64,
+    /// The number of packets sent to the client.
+    pub sent: u64,
+    /// The opcode of the last request.
+    pub last_op: Option<i32>,
+    /// The xid of the last request, or -1 before the first.
+    pub last_cxid: i64,
+    /// The zxid in the last reply.
+    pub last_zxid: Zxid,
+    /// When the last reply was sent, or 0 before the first.
+    pub last_response: Millis,
+    /// The latency of the last request, in ms.
+    pub last_latency: Millis,
+    /// The latency of all requests.
+    pub latency: Latency,
+}
+
+impl ConnStats {
+    pub(super) fn new(established: Millis) -> Self {
+        Self { established, last_cxid: -1, last_zxid: Zxid::NONE, ..Self::default() }
     }
 }
 
@@ -161,24 +156,8 @@ pub struct ConnectionView {
     pub queued: usize,
     /// The number of output bytes not yet written to the socket.
     pub undrained: usize,
-    /// The number of packets received from the client.
-    pub received: u64,
-    /// The number of packets sent to the client.
-    pub sent: u64,
-    /// The opcode of the last request.
-    pub last_op: Option<i32>,
-    /// When the connection was established, in ms of the monotonic clock.
-    pub established_mono_ms: Millis,
-    /// The xid of the last request, or -1 before the first.
-    pub last_cxid: i64,
-    /// The zxid in the last reply.
-    pub last_zxid: Zxid,
-    /// When the last reply was sent, in ms of the monotonic clock, or 0 before the first.
-    pub last_response_mono_ms: Millis,
-    /// The latency of the last request, in ms.
-    pub last_latency_ms: Millis,
-    /// The latency of all requests on this connection.
-    pub latency: Latency,
+    /// What the `cons` command reports.
+    pub stats: ConnStats,
     /// When the connection times out if it stays idle, in ms of the monotonic clock.
     pub idle_at_mono_ms: Millis,
 }
@@ -195,15 +174,7 @@ impl Front {
             reading: !c.paused,
             queued: c.pending.len(),
             undrained: c.account.undrained(),
-            received: c.stats.received,
-            sent: c.stats.sent,
-            last_op: c.stats.last_op,
-            established_mono_ms: c.stats.established,
-            last_cxid: c.stats.last_cxid,
-            last_zxid: c.stats.last_zxid,
-            last_response_mono_ms: c.stats.last_response,
-            last_latency_ms: c.stats.last_latency,
-            latency: c.stats.latency,
+            stats: c.stats,
             idle_at_mono_ms: c.idle_at,
         })
     }
@@ -225,7 +196,7 @@ impl Front {
     /// Returns the bytes of output that are queued for all client connections.
     #[must_use]
     pub const fn buffered_output(&self) -> usize {
-        self.flow.output.bytes() + self.events.bytes()
+        self.flow.output.bytes() + self.log.bytes()
     }
     /// Returns the counters of the rate limits, in the order of the configuration.
     #[must_use]
@@ -282,15 +253,7 @@ impl Front {
     /// Resets the statistics of every connection, for the `crst` command.
     pub(crate) fn reset_connection_stats(&mut self) {
         for (_, conn) in self.conns.iter_mut() {
-            let s = &mut conn.stats;
-            s.received = 0;
-            s.sent = 0;
-            s.latency = Latency::default();
-            s.last_latency = 0;
-            s.last_op = None;
-            s.last_cxid = -1;
-            s.last_zxid = Zxid::NONE;
-            s.last_response = 0;
+            conn.stats = ConnStats::new(conn.stats.established);
         }
     }
 }

@@ -75,8 +75,8 @@ impl Xids {
         })
     }
 
-    /// Sends a ping reply ahead of the replies to earlier requests. Returns the number of bytes sent.
-    pub(super) fn send_early_ping(&mut self, sink: &mut Sink<'_>, zxid: Zxid) -> usize {
+    /// Sends the reply to a ping whose header has not been read, while no request is pending. Returns its size.
+    pub(super) fn send_ping(&mut self, sink: &mut Sink<'_>, zxid: Zxid) -> usize {
         if let Self::Long(unanswered) = self {
             unanswered.push_front(xid::PING.into());
         }

@@ -13,6 +13,7 @@ use crate::peer::Peer;
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Entries {
     pub(super) admin: usize,
+    pub(super) sockets: usize,
     /// The queues of all learners at the end of the last turn.
     learners: usize,
 }
@@ -40,7 +41,7 @@ impl Peer {
     /// Returns what is held that waiting would not free.
     fn lasting(&self) -> Held {
         let mut held = Held::default();
-        (held[Holder::Watches], held[Holder::Admin]) = (self.clients.watches.bytes(), self.entries.admin);
+        (held[Holder::Watches], held[Holder::Admin]) = (self.clients.watches.held_bytes(), self.entries.admin);
         self.clients.front.enter_lasting(&mut held);
         held
     }
@@ -51,7 +52,7 @@ impl Peer {
         let results = account.results(&self.replica.cfg.limits, &held);
         self.clients.front.enter(&mut held);
         self.replica.history.enter(&mut held);
-        held[Holder::Learners] = self.entries.learners;
+        (held[Holder::Learners], held[Holder::Sockets]) = (self.entries.learners, self.entries.sockets);
         held[Holder::Snapshot] = to_size(self.replica.tree.kept_bytes());
         (held, results)
     }

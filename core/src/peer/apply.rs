@@ -10,6 +10,7 @@ use bytes::Bytes;
 use crate::config::Ensemble;
 use crate::disk::RecoverySink;
 use crate::event::{Event, Outbox};
+use crate::front::Front;
 use crate::ids::{Now, SessionId, Zxid};
 use crate::lineage::Lineage;
 use crate::lineage::offer::Source;
@@ -112,6 +113,7 @@ impl Peer {
             self.buffers.applied = applied;
         }
         if applied_any {
+            self.clients.with(&mut self.replica.ctx(now, out), Front::batch_applied);
             self.replica.disk.committed_hint(self.replica.history.applied());
             if self.membership.awaits_outcome() {
                 self.observe(Fact::Applied { is_learner: self.state.learner().is_some() }, out);
@@ -173,6 +175,9 @@ impl Peer {
         let Self { state, replica, clients, .. } = self;
         let decoded = decode_record(payload);
         let (header, txn, digest) = decoded.as_ref().expect("the record was validated before it was logged");
+        if clients.front.refers_to_values() {
+            clients.with(&mut replica.ctx(now, out), |front, ctx| front.keep_values(header, txn, ctx));
+        }
         match state {
             State::Leading(p) => {
                 replica.tree.apply_prepared(header, txn, p.prepare.known_sets(), applied);

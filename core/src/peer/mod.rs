@@ -305,6 +305,7 @@ impl Peer {
                 self.on_memory_limit(now, &MemoryBudget { tree_bytes, process_bytes }, out);
             }
             AdminCommand::AdminMemory(bytes) => self.entries.admin = to_size(bytes).min(usize::MAX / 4),
+            AdminCommand::SocketMemory(bytes) => self.entries.sockets = to_size(bytes).min(usize::MAX / 4),
             AdminCommand::Shed(percent) => {
                 self.clients.with(&mut self.replica.ctx(now, out), |front, ctx| front.shed(percent, ctx));
             }

@@ -277,13 +277,6 @@ impl Peer {
         &self.replica.effects.broadcast
     }
 
-    /// Resets the packet and latency counters, so that two `Peer`s can be compared. No behaviour depends on these
-    /// counters.
-    pub fn reset_counters(&mut self) {
-        self.clients.front.reset_stats();
-        self.replica.effects.packets = 0;
-    }
-
     /// Returns the server's current state, for status reports.
     #[must_use]
     pub fn view(&self, now: Now) -> View {

@@ -52,13 +52,13 @@ impl ChildListCache {
         }
     }
 
-    /// Returns the same as [`NodeRef::list`], or the whole list if that is cached.
+    /// Returns the same as [`NodeRef::list`], from the cache if possible.
     pub(crate) fn list(&mut self, path: &str, node: &NodeRef<'_>, max: usize) -> (Vec<Bytes>, Option<Listing>) {
         let stat = node.persisted();
         let state = Some((stat.czxid, stat.pzxid, node.num_children()));
         let known = self.state == state && self.path == path;
         if known && !self.pieces.is_empty() {
-            return (self.pieces.clone(), None);
+            return if self.bytes <= max { (self.pieces.clone(), None) } else { node.list(max) };
         }
         self.clear();
         (self.path, self.state) = (path.into(), state);

@@ -18,13 +18,13 @@ use crate::ids::{LinkId, SessionId, Zxid};
 use crate::jute::{JStr, Put, frame};
 use crate::mutant::{Mutants, plant};
 use crate::request::lists::ChildListCache;
-use crate::tree::{DataTree, NodeRef, acl};
+use crate::tree::{CONFIG_NODE, DataTree, NodeRef, acl};
 use crate::watch::{WatchManager, WatchMode, WatcherType};
 use crate::wire::client::{EventKind, MultiHeader, ReplyHeader, Request, Undecodable, encode_event};
-use crate::wire::opcode::Opcode;
-use crate::wire::records::{Acl, Id, perm};
+use crate::wire::opcode::{Opcode, ReadOp};
+use crate::wire::records::{Acl, Id, op, perm};
 pub(crate) use long_list::LongList;
-pub(crate) use parts::paths;
+pub(crate) use parts::{Parts, paths};
 pub(crate) use staged::{Dialect as ReadDialect, StagedRead};
 
 /// The context of one read: the server state that it can access and the client that sent it.
@@ -211,6 +211,21 @@ impl<'a> ReadContext<'a> {
             | Request::CloseSession => unreachable!("opcode {} is not a single read operation", request.op()),
         }
         Ok(())
+    }
+
+    /// Executes a getData except for its reply, if it succeeds and only a transaction can change the value.
+    #[inline]
+    pub(crate) fn stored_value<'b>(&mut self, code: i32, body: &'b [u8]) -> Option<(JStr<'b>, NodeRef<'a>)> {
+        let request = (code == op::GET_DATA).then(|| Request::decode_as(Opcode::Read(ReadOp::GetData), body))?;
+        let Ok(Request::GetData { path: Some(path), watch }) = request else { return None };
+        if *path == *CONFIG_NODE || path.starts_with("/zookeeper/quota/") || keeper::is_announcement(&path) {
+            return None;
+        }
+        let node = self.tree.node(&path).filter(|node| self.allowed(node, perm::READ))?;
+        if watch {
+            self.watches.add(&path, self.link, WatchMode::Data);
+        }
+        Some((path, node))
     }
 
     fn data(&self, path: &str, out: &mut Vec<u8>) -> Result<(), ReadError> {

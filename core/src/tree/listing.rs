@@ -30,8 +30,6 @@ pub(crate) struct Listing {
     marked_bytes: usize,
     /// The encoded names of the children that were deleted while they were marked.
     deleted: Vec<u8>,
-    /// The size in bytes at which a piece is full.
-    piece_bytes: usize,
 }
 
 impl NodeRef<'_> {
@@ -65,13 +63,20 @@ impl NodeRef<'_> {
             return (pieces, None);
         }
         let marks = vec![0; nodes.slot_count().div_ceil(64)];
-        let mut listing = Listing { marks, first_word: usize::MAX, marked_bytes: 0, deleted: Vec::new(), piece_bytes };
+        let mut listing = Listing { marks, first_word: usize::MAX, marked_bytes: 0, deleted: Vec::new() };
         while !at.is_none() {
             listing.mark(at);
             listing.marked_bytes += LENGTH_BYTES + nodes.get(at).name_len();
             at = nodes.get(at).next;
         }
         (pieces, Some(listing))
+    }
+}
+
+impl DataTree {
+    /// Returns the memory that a new listing takes, in bytes.
+    pub(crate) fn listing_bytes(&self) -> usize {
+        self.nodes.slot_count() / 8
     }
 }
 
@@ -119,10 +124,11 @@ impl Listing {
         true
     }
 
-    /// Returns the next names, or `None` if the tree has changed in a way that the listing was not told of.
-    pub(crate) fn next_piece(&mut self, tree: &DataTree) -> Option<Vec<u8>> {
+    /// Returns the next names, of about `bytes` bytes, or `None` if the tree has changed in a way that the listing was
+    /// not told of.
+    pub(crate) fn next_piece(&mut self, tree: &DataTree, bytes: usize) -> Option<Vec<u8>> {
         let mut piece = core::mem::take(&mut self.deleted);
-        while self.marked_bytes > 0 && piece.len() < self.piece_bytes {
+        while self.marked_bytes > 0 && piece.len() < bytes.min(PIECE_BYTES) {
             self.first_word += self.marks[self.first_word..].iter().position(|word| *word != 0)?;
             let id = NodeId(self.first_word as u32 * 64 + self.marks[self.first_word].trailing_zeros());
             self.unmark(id);
@@ -187,7 +193,7 @@ mod tests {
                     moves += changes.slots().iter().filter(|slot| matches!(slot, SlotChange::Moved { .. })).count();
                     assert!(listing.follow(&changes, usize::MAX));
                 }
-                list.extend(listing.next_piece(&tree).unwrap());
+                list.extend(listing.next_piece(&tree, 1 + draw(100) as usize).unwrap());
             }
             let names = Reader::new(&list).strings().unwrap().unwrap();
             assert_eq!(list.len(), length);

@@ -85,10 +85,8 @@ impl WatchManager {
     /// arbitrary, and nothing is copied.
     pub fn data_watches(&self) -> impl Iterator<Item = (&str, impl Iterator<Item = LinkId>)> {
         let table = &self.table;
-        let watch = move |at: u32| (at != NIL).then(|| &table.watches[at as usize]);
-        table.paths.iter().map(move |(_, path)| {
-            let watches = core::iter::successors(watch(path.first), move |previous| watch(previous.path_next));
-            let watches = watches.filter(|watch| watch.modes.has(Modes::DATA_TABLE));
+        table.paths.iter().map(move |(at, path)| {
+            let watches = table.on_path(at as u32).filter(|watch| watch.modes.has(Modes::DATA_TABLE));
             (&*path.text, watches.map(move |watch| table.conns[watch.conn as usize].link))
         })
     }

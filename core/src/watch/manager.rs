@@ -2,6 +2,7 @@
 
 mod invariants;
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
@@ -10,14 +11,46 @@ use crate::hash::indexed;
 use crate::ids::LinkId;
 use crate::mutant::{Mutants, plant};
 use crate::watch::mode::{Modes, WatchMode, WatcherType};
-use crate::watch::table::{NIL, Table};
+use crate::watch::table::{NIL, Table, Watch};
 use crate::wire::client::{EventKind, NodeChange};
+
+/// The memory of a [`Lasting`], in bytes.
+const LASTING_BYTES: usize = 24;
+
+/// The persistent and recursive watches on one path.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+struct Lasting {
+    persistent: u32,
+    recursive: u32,
+    /// The one-shot modes that watches on the path may have.
+    one_shot: Modes,
+}
+
+/// The connections that watch one path with certain lasting modes. It is valid for as long as one of them does.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub struct Crowd {
+    path: u32,
+    modes: Modes,
+}
+
+/// Who must be notified of a change.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Fired {
+    /// Each of these connections once. It may be in one of the crowds too.
+    pub links: Vec<LinkId>,
+    /// The members of these crowds, which have not been looked at.
+    pub crowds: Vec<Crowd>,
+    /// The number of all of them.
+    pub count: usize,
+}
 
 /// All watches of one server. A watch belongs to a connection and is removed when that connection closes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct WatchManager {
     #[serde(deserialize_with = "indexed")]
     pub(super) table: Table,
+    /// By the slot of the path.
+    lasting: BTreeMap<u32, Lasting>,
     /// The number of recursive watches. While it is zero, firing an event skips the lookup of ancestors.
     recursive: usize,
     /// The number of entries in the data watch table. `child_watches` counts the child watch table.
@@ -38,6 +71,7 @@ impl WatchManager {
     pub const fn new(seed: u64) -> Self {
         Self {
             table: Table::new(seed),
+            lasting: BTreeMap::new(),
             recursive: 0,
             data_watches: 0,
             child_watches: 0,
@@ -118,8 +152,44 @@ impl WatchManager {
 
     /// Returns the approximate memory of all watches, in bytes.
     #[must_use]
-    pub const fn bytes(&self) -> usize {
-        self.table.bytes
+    pub fn bytes(&self) -> usize {
+        self.table.bytes + self.lasting.len() * LASTING_BYTES
+    }
+
+    /// Returns that, and the memory that removed watches have left in the table.
+    pub(crate) fn held_bytes(&self) -> usize {
+        self.bytes() + self.table.vacant_bytes()
+    }
+
+    /// Frees the memory that removed watches have left, if it is worth copying the others. No [`Crowd`] stays valid.
+    pub(crate) fn compact(&mut self) {
+        if self.table.vacant_bytes() <= self.bytes() / 2 {
+            return;
+        }
+        let empty = self.table.emptied();
+        let old = core::mem::replace(&mut self.table, empty);
+        (self.lasting, self.recursive, self.data_watches, self.child_watches) = (BTreeMap::new(), 0, 0, 0);
+        for (slot, path) in old.paths.iter() {
+            for watch in old.on_path(slot as u32) {
+                let at = self.table.find_or_add(&path.text, old.conns[watch.conn as usize].link);
+                self.set(at, watch.modes);
+            }
+        }
+    }
+
+    /// Returns whether a connection has a persistent or recursive watch.
+    pub(crate) fn has_lasting(&self, link: LinkId) -> bool {
+        self.table.conn(link).is_some_and(|conn| self.table.conns[conn as usize].lasting > 0)
+    }
+
+    pub(crate) fn is_in(&self, link: LinkId, crowd: Crowd) -> bool {
+        let watch = self.table.conn(link).and_then(|conn| self.table.pair(crowd.path, conn));
+        watch.is_some_and(|at| self.table.watches[at as usize].modes.has(crowd.modes))
+    }
+
+    pub(crate) fn members(&self, crowd: Crowd) -> impl Iterator<Item = LinkId> {
+        let watches = self.table.on_path(crowd.path).filter(move |watch| watch.modes.has(crowd.modes));
+        watches.map(|watch| self.table.conns[watch.conn as usize].link)
     }
 
     /// Returns the connection whose watches take the most memory.
@@ -128,29 +198,28 @@ impl WatchManager {
         self.table.conns.iter().max_by_key(|(_, conn)| conn.bytes).map(|(_, conn)| conn.link)
     }
 
-    /// Triggers the watches for a change to the tree. See [`WatchManager::fire_at`].
-    pub fn fire(&mut self, change: &NodeChange, fired: &mut Vec<(LinkId, EventKind)>) {
-        self.fire_at(change.kind, &change.path, fired);
-    }
-
-    /// Appends each connection that must be notified of the event `kind` on `path` to `fired`, once, and removes the
-    /// one-shot watches that were triggered.
+    /// Sets `fired` to who must be notified of a change, and removes the one-shot watches that it triggers. The
+    /// lasting watches on a path with more than `crowd` of them take constant time.
     ///
     /// The order is deterministic. First come the watchers of the path in registration order, then the recursive
     /// watchers of its ancestors, nearest first. For a deletion, connections with only a child watch on the path come
     /// last.
-    pub(crate) fn fire_at(&mut self, kind: EventKind, path: &str, fired: &mut Vec<(LinkId, EventKind)>) {
+    pub fn fire(&mut self, change: &NodeChange, crowd: usize, fired: &mut Fired) {
+        let (kind, path) = (change.kind, &*change.path);
+        fired.links.clear();
+        fired.crowds.clear();
+        fired.count = 0;
         self.event += 1;
         let at = self.table.path(path);
         if kind != EventKind::ChildrenChanged {
             if let Some(at) = at {
-                self.collect_watchers(at, kind, Modes::DATA_TABLE, fired);
+                self.collect_watchers(at, crowd, Modes::DATA_TABLE, fired);
             }
             if self.recursive > 0 {
                 let mut ancestors = core::mem::take(&mut self.ancestors);
                 ancestors.extend(self.table.ancestors(path));
                 while let Some(at) = ancestors.pop() {
-                    self.collect_watchers(at, kind, Modes::RECURSIVE, fired);
+                    self.collect_watchers(at, crowd, Modes::RECURSIVE, fired);
                 }
                 self.ancestors = ancestors;
             }
@@ -162,11 +231,11 @@ impl WatchManager {
                 // Recursive watches are left out, because they get an event for the child itself.
                 let modes = Modes::CHILD_TABLE;
                 plant!(self.mutants, RecursiveWatchersHearOfChildren => let modes = modes.with(Modes::RECURSIVE));
-                self.collect_watchers(at, kind, modes, fired);
+                self.collect_watchers(at, crowd, modes, fired);
                 Modes::CHILD
             }
             EventKind::Deleted => {
-                self.collect_watchers(at, kind, Modes::CHILD_TABLE, fired);
+                self.collect_watchers(at, crowd, Modes::CHILD_TABLE, fired);
                 Modes::DATA.with(Modes::CHILD)
             }
         };
@@ -175,7 +244,21 @@ impl WatchManager {
 
     /// Appends the connections that watch this path with one of `modes` and have not been notified of the current event
     /// yet.
-    fn collect_watchers(&mut self, path: u32, kind: EventKind, modes: Modes, fired: &mut Vec<(LinkId, EventKind)>) {
+    fn collect_watchers(&mut self, path: u32, crowd: usize, mut modes: Modes, fired: &mut Fired) {
+        if let Some(all) = self.lasting.get(&path).filter(|all| (all.persistent + all.recursive) as usize > crowd) {
+            let count = |mode, count: u32| if modes.has(mode) { count as usize } else { 0 };
+            let members = count(Modes::PERSISTENT, all.persistent) + count(Modes::RECURSIVE, all.recursive);
+            let crowd = Crowd { path, modes: modes.without(Modes::ONE_SHOT) };
+            // A deletion looks at the path twice.
+            if members > 0 && fired.crowds.iter().all(|other| other.path != path) {
+                fired.crowds.push(crowd);
+                fired.count += members;
+            }
+            modes = modes.without(crowd.modes);
+            if !modes.has(all.one_shot) {
+                return;
+            }
+        }
         let table = &mut self.table;
         let mut at = table.paths[path as usize].first;
         while at != NIL {
@@ -183,7 +266,8 @@ impl WatchManager {
             if watch.modes.has(modes) {
                 let conn = &mut table.conns[watch.conn as usize];
                 if core::mem::replace(&mut conn.last_event, self.event) != self.event {
-                    fired.push((conn.link, kind));
+                    fired.links.push(conn.link);
+                    fired.count += 1;
                 }
             }
             at = watch.path_next;
@@ -192,6 +276,12 @@ impl WatchManager {
 
     /// Removes the given one-shot modes from all watches on a path.
     fn consume(&mut self, path: u32, used: Modes) {
+        if let Some(lasting) = self.lasting.get_mut(&path) {
+            if !lasting.one_shot.has(used) {
+                return;
+            }
+            lasting.one_shot = lasting.one_shot.without(used);
+        }
         let mut at = self.table.paths[path as usize].first;
         while at != NIL {
             let watch = self.table.watches[at as usize];
@@ -211,6 +301,25 @@ impl WatchManager {
         count(&mut self.data_watches, Modes::DATA_TABLE);
         count(&mut self.child_watches, Modes::CHILD_TABLE);
         count(&mut self.recursive, Modes::RECURSIVE);
+        let Watch { path, conn, .. } = self.table.watches[at as usize];
+        if old.with(modes).has(Modes::LASTING) {
+            let recount = |number: u32, of: Modes| number + u32::from(modes.has(of)) - u32::from(old.has(of));
+            let conn = &mut self.table.conns[conn as usize];
+            conn.lasting = recount(conn.lasting, Modes::LASTING);
+            let unknown = Lasting { persistent: 0, recursive: 0, one_shot: Modes::ONE_SHOT };
+            let lasting = self.lasting.entry(path).or_insert(unknown);
+            lasting.persistent = recount(lasting.persistent, Modes::PERSISTENT);
+            lasting.recursive = recount(lasting.recursive, Modes::RECURSIVE);
+            if lasting.persistent + lasting.recursive == 0 {
+                self.lasting.remove(&path);
+            }
+        }
+        let added = modes.without(old).without(Modes::LASTING);
+        if !added.is_empty()
+            && let Some(lasting) = self.lasting.get_mut(&path)
+        {
+            lasting.one_shot = lasting.one_shot.with(added);
+        }
         if modes.is_empty() {
             self.table.remove(at);
         }

@@ -8,5 +8,5 @@ mod table;
 mod tests;
 
 pub use list::WatchTotals;
-pub use manager::WatchManager;
+pub use manager::{Crowd, Fired, WatchManager};
 pub use mode::{WatchMode, WatcherType};

@@ -42,7 +42,7 @@ impl WatcherType {
 }
 
 /// A bit set of watch modes.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Modes(u8);
 
 impl Modes {
@@ -50,6 +50,8 @@ impl Modes {
     pub(super) const CHILD: Self = Self(2);
     pub(super) const PERSISTENT: Self = Self(4);
     pub(super) const RECURSIVE: Self = Self(8);
+    pub(super) const ONE_SHOT: Self = Self(1 | 2);
+    pub(super) const LASTING: Self = Self(4 | 8);
     /// The modes that belong to the data watch table.
     pub(super) const DATA_TABLE: Self = Self(1 | 4 | 8);
     /// The modes that belong to the child watch table.

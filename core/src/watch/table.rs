@@ -52,6 +52,8 @@ pub(super) struct Watcher {
     pub(super) first: u32,
     /// The sequence number of the last event sent to this connection, which prevents duplicate notifications.
     pub(super) last_event: u64,
+    /// The number of its watches with a persistent or recursive mode.
+    pub(super) lasting: u32,
     /// The memory that the connection's watches would take if no other connection watched their paths, in bytes.
     pub(super) bytes: usize,
 }
@@ -132,6 +134,23 @@ impl Table {
         }
     }
 
+    /// Returns an empty table with the same key.
+    pub(super) const fn emptied(&self) -> Self {
+        Self::new(self.key.0)
+    }
+
+    /// Returns the memory of the slots that removed watches and paths have left, in bytes.
+    pub(super) const fn vacant_bytes(&self) -> usize {
+        (self.watches.vacant() + self.paths.vacant()) * ENTRY_BYTES
+    }
+
+    /// Returns the watches on the path in a slot, in registration order. There are none if the slot is free.
+    pub(super) fn on_path(&self, path: u32) -> impl Iterator<Item = &Watch> {
+        let watch = move |at: u32| self.watches.get(at as usize);
+        let first = self.paths.get(path as usize).and_then(|path| watch(path.first));
+        core::iter::successors(first, move |previous| watch(previous.path_next))
+    }
+
     fn hash(&self, text: &str) -> u32 {
         let mut hasher = SipHasher13::new_with_keys(self.key.0, self.key.1);
         hasher.write(text.as_bytes());
@@ -177,7 +196,7 @@ impl Table {
     pub(super) fn conn(&self, link: LinkId) -> Option<u32> {
         self.by_link.find(Self::link_hash(link), |at| self.conns[*at as usize].link == link).copied()
     }
-    fn pair(&self, path: u32, conn: u32) -> Option<u32> {
+    pub(super) fn pair(&self, path: u32, conn: u32) -> Option<u32> {
         let same = |at: &u32| {
             let w = &self.watches[*at as usize];
             w.path == path && w.conn == conn
@@ -210,7 +229,7 @@ impl Table {
     }
 
     fn add_conn(&mut self, link: LinkId) -> u32 {
-        let at = slot_index(self.conns.insert(Watcher { link, first: NIL, last_event: 0, bytes: 0 }));
+        let at = slot_index(self.conns.insert(Watcher { link, first: NIL, last_event: 0, lasting: 0, bytes: 0 }));
         self.index_conn(at);
         at
     }

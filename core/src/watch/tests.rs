@@ -8,8 +8,9 @@ use alloc::vec::Vec;
 use quickcheck::quickcheck;
 
 use crate::ids::LinkId;
-use crate::watch::{WatchManager, WatchMode, WatchTotals, WatcherType};
+use crate::watch::{Fired, WatchManager, WatchMode, WatchTotals, WatcherType};
 use crate::wire::client::EventKind::{self, ChildrenChanged, Created, DataChanged, Deleted};
+use crate::wire::client::{NodeChange, SharedAcl};
 
 use WatchMode::{Child, Data, Persistent, Recursive};
 
@@ -19,10 +20,9 @@ const TYPES: [WatcherType; 5] =
 const KINDS: [EventKind; 4] = [Created, Deleted, DataChanged, ChildrenChanged];
 
 fn fire(watches: &mut WatchManager, kind: EventKind, path: &str) -> Vec<u64> {
-    let mut fired = Vec::new();
-    watches.fire_at(kind, path, &mut fired);
-    assert!(fired.iter().all(|(_, k)| *k == kind));
-    fired.into_iter().map(|(link, _)| link.0).collect()
+    let (change, mut fired) = (NodeChange { kind, path: path.into(), acl: SharedAcl::default() }, Fired::default());
+    watches.fire(&change, usize::MAX, &mut fired);
+    fired.links.into_iter().map(|link| link.0).collect()
 }
 
 /// Adds one watch and fires one event. Returns whether the watcher was notified and whether the watch remains.

@@ -47,7 +47,7 @@ const MODULES: &[(&str, Layers)] = &[
     (
         "net",
         &[
-            "client clock files frame_ends key_limit machine outqueue race remote thread timers unreachable",
+            "client clock files frame_ends key_limit machine outqueue race remote sockets thread timers unreachable",
             "tls",
             "checked handshakes",
             "disk link",

@@ -1,6 +1,6 @@
 //! Lists and restores deleted subtrees, from this server's snapshots and logs.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use quorate_client::failure::Failure;
 use quorate_client::paths;
@@ -16,12 +16,14 @@ use crate::caller::Caller;
 use crate::request::{Request, RequestExt as _};
 use crate::response::{ApiError, ApiResponse, ApiResult};
 use crate::tree::path_of;
-use crate::{Shared, admin, write};
+use crate::{Shared, admin, lock, write};
 
 /// How long the logs are searched for the deleted children of a znode.
 const LIST_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long the logs are searched for the deletion of one znode.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(30);
+/// The memory of a search besides one record, in bytes.
+const SEARCH_BYTES: usize = 2 << 20;
 /// The largest tree, in znodes and in bytes of paths and values, of which the server builds a second copy in its own
 /// memory.
 const TREE_MAX: (usize, usize) = (1_000_000, 256 << 20);
@@ -37,14 +39,28 @@ fn describe(deletion: &Deletion) -> Value {
     json!({ "path": path, "zxid": before.0, "time": began, "session": session.to_string() })
 }
 
+/// Runs [`deleted_children`] within the server's account for memory. The wait for other searches counts as its time.
+fn search(
+    shared: &Shared,
+    parent: &str,
+    only: Option<&str>,
+    to: Zxid,
+    timeout: Duration,
+) -> ApiResult<(Vec<Deletion>, bool)> {
+    let began = Instant::now();
+    let _searching = lock(&shared.searching_logs);
+    let _memory = shared.make_room(SEARCH_BYTES + shared.config.peer.limits.frame_max)?;
+    deleted_children(&shared.config.data_log_dir, parent, only, to, timeout.saturating_sub(began.elapsed()))
+        .map_err(|why| ApiError::new(503, why))
+}
+
 /// Handles `GET deleted`: lists the recently deleted children of a znode, newest first.
 pub(super) fn list(shared: &Shared, caller: &Caller, request: &Request) -> ApiResult {
     caller.check_administrator(&shared.config)?;
     let path = path_of(request)?;
     let parent = path.clone();
     let applied = shared.view(caller, move |view| view.readable(&parent).map(|_| view.zxid()))?;
-    let (found, complete) = deleted_children(&shared.config.data_log_dir, &path, None, applied, LIST_TIMEOUT)
-        .map_err(|why| ApiError::new(503, why))?;
+    let (found, complete) = search(shared, &path, None, applied, LIST_TIMEOUT)?;
     let found: Vec<Value> = found.iter().map(describe).collect();
     Ok(ApiResponse::json(&json!({ "path": path, "deleted": found, "complete": complete })))
 }
@@ -120,8 +136,7 @@ fn with_subtree(
         return Err(ApiError::new(429, "another restore is running on this server: try again later"));
     };
     let config = &shared.config;
-    let (found, complete) = deleted_children(&config.data_log_dir, &parent, Some(&root), applied, SEARCH_TIMEOUT)
-        .map_err(|why| ApiError::new(503, why))?;
+    let (found, complete) = search(shared, &parent, Some(&root), applied, SEARCH_TIMEOUT)?;
     if !complete {
         return Err(ApiError::new(503, format!("Searching the logs takes too long. {}", advice(&root, None))));
     }

@@ -118,6 +118,7 @@ struct Shared {
     collecting_children: Mutex<()>,
     collecting_sessions: Mutex<()>,
     collecting_versions: Mutex<()>,
+    searching_logs: Mutex<()>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -251,6 +252,7 @@ impl Console {
             collecting_children: Mutex::default(),
             collecting_sessions: Mutex::default(),
             collecting_versions: Mutex::default(),
+            searching_logs: Mutex::default(),
         });
         let background = Arc::clone(&shared);
         let thread = thread::Builder::new().name("console".to_owned()).spawn(move || {

@@ -205,11 +205,11 @@ fn local_activity(source: &PeerStatusProvider<'_>) -> SessionActivity {
             user: Some(user(peer.front().identities(c.link))),
             silent: Some(silent.max(0)),
             watches: few.then(|| peer.watches().watches_of(c.link).count()),
-            began: now.wall_ms - (now.mono_ms - c.established_mono_ms),
-            requests: c.received,
+            began: now.wall_ms - (now.mono_ms - c.stats.established),
+            requests: c.stats.received,
             rate: Some(per_second(recent.get(&c.link).copied().unwrap_or(0), activity.window_ms)),
-            average: (c.latency.count > 0).then(|| c.latency.total as f64 / c.latency.count as f64),
-            max: c.latency.max,
+            average: (c.stats.latency.count > 0).then(|| c.stats.latency.total as f64 / c.stats.latency.count as f64),
+            max: c.stats.latency.max,
         };
         known.connections.insert(id, one);
     }

@@ -71,6 +71,7 @@ pub fn overload_metrics(peer: &Peer, view: &View) -> Vec<Extra> {
         ("quorate_turns_yielded_total", stats.yielded),
         ("quorate_rate_limited_requests_total", stats.rate_limited),
         ("quorate_rate_limit_delay_ms_total", stats.rate_delay_ms),
+        ("quorate_rate_limit_overruns_total", stats.rate_overruns),
         ("quorate_reply_buffer_waits_total", stats.buffer_waits),
         ("quorate_evicted_connections_total", stats.evicted),
     ];

@@ -10,7 +10,7 @@
 //!
 //! Format 5 adds the admin commands `Sync`, `DesiredSize` and `Leave` to format 4. Version 0.2.0 wrote them under the
 //! number 4, so they are read in any format. Format 6 adds `MemoryLimit` and `AdminMemory`. Format 7 has all settings
-//! in the header's `config`, and adds `PrepareRollback`.
+//! in the header's `config`, and adds `PrepareRollback` and `SocketMemory`.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -221,12 +221,13 @@ pub(crate) fn put_call(out: &mut Vec<u8>, now: Now, call: &Call<'_>, last: &mut 
                 AdminCommand::MemoryLimit { .. } => 23,
                 AdminCommand::AdminMemory(_) => 24,
                 AdminCommand::PrepareRollback(is_planned) => 25 + u8::from(*is_planned),
+                AdminCommand::SocketMemory(_) => 27,
             });
             if let AdminCommand::MemoryLimit { tree_bytes, process_bytes } = command {
                 put_number(out, *tree_bytes);
                 put_number(out, *process_bytes);
             }
-            if let AdminCommand::AdminMemory(bytes) = command {
+            if let AdminCommand::AdminMemory(bytes) | AdminCommand::SocketMemory(bytes) = command {
                 put_number(out, *bytes);
             }
             if let AdminCommand::DesiredSize(read) = command {
@@ -308,6 +309,7 @@ pub(crate) fn get_call<'a>(r: &mut Reader<'a>, last: &mut PreviousTime) -> Optio
             23 => AdminCommand::MemoryLimit { tree_bytes: r.number()?, process_bytes: r.number()? },
             24 => AdminCommand::AdminMemory(r.number()?),
             tag @ (25 | 26) => AdminCommand::PrepareRollback(tag == 26),
+            27 => AdminCommand::SocketMemory(r.number()?),
             _ => return None,
         }),
         14 => {

@@ -250,6 +250,9 @@ impl Machine for Recorded {
     fn read_limit(&self, link: LinkId) -> usize {
         self.peer.read_limit(link)
     }
+    fn memory_limit(&self) -> Option<u64> {
+        self.peer.memory_limit()
+    }
     fn wants_checksums(&self) -> bool {
         self.peer.wants_checksums()
     }

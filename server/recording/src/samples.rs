@@ -68,6 +68,7 @@ kinds! {
     In(Admin(PrepareRollback(_))),
     In(Admin(MemoryLimit { .. })),
     In(Admin(AdminMemory(_))),
+    In(Admin(SocketMemory(_))),
 }
 
 /// The steps of the samples. Add new ones at the end, because an older sample holds the start of this list.
@@ -116,6 +117,7 @@ fn steps() -> Vec<(Now, Call<'static>)> {
         admin(AdminCommand::AdminMemory(3 << 20)),
         link(LinkEvent::Refused),
         admin(AdminCommand::PrepareRollback(true)),
+        admin(AdminCommand::SocketMemory(5 << 20)),
     ];
     (1..).map(|n| Now { mono_ms: START.mono_ms + 3 * n, wall_ms: START.wall_ms - 70 * n }).zip(calls).collect()
 }

@@ -4,6 +4,7 @@
 
 mod activity;
 mod back_pressure;
+mod crowds;
 mod liveness;
 mod rates;
 mod totals;
@@ -151,6 +152,15 @@ impl Server {
         let mut frames = Vec::new();
         requests.iter().zip(1..).for_each(|(request, xid)| request.encode(xid, &mut frames));
         self.input(Input::Link { link, event: LinkEvent::Bytes(&frames) });
+    }
+
+    /// Sends a ping. As in the driver, a paused connection only shows that bytes have arrived.
+    fn ping(&mut self, link: LinkId) {
+        if self.paused.contains(&link) {
+            self.input(Input::Link { link, event: LinkEvent::Bytes(&[]) });
+        } else {
+            self.send(link, &[Request::Ping]);
+        }
     }
 
     /// Delivers the start of `unsent` as the driver would in one read, unless the connection is paused or closed.

@@ -2,8 +2,8 @@
 //! and end, and when it reads a request.
 //!
 //! Computing takes no virtual time, so L9 counts work instead. No connection gets more than its budget in one turn, and
-//! a bystander's read is answered in the turn in which it arrives. L10 covers rate limits. The checks run only if the
-//! spec sets a budget or a rate limit.
+//! a bystander's read is answered in the turn in which it arrives, whatever memory others hold. L10 covers rate limits.
+//! The checks run only if the spec sets a budget, a rate limit or little memory.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -68,6 +68,8 @@ pub(super) struct Fairness {
     limits: Vec<RateLimit>,
     /// Whether no other limit makes a server hold requests.
     is_only_cause: bool,
+    /// Whether no limit on the requests in flight does.
+    admits_freely: bool,
     turns: Vec<Turn>,
     /// For each client and rate limit: its connection, and when it sent the requests that were answered there.
     answered: BTreeMap<(usize, usize), (ConnId, VecDeque<Micros>)>,
@@ -115,7 +117,7 @@ impl Judge for Fairness {
             Moment::ClientBytes(n, link, bytes) => self.expect_prompt_reply(world, n, link, bytes),
             Moment::Frames(n, link, bytes) => self.check_replies(world, n, link, bytes, findings),
             Moment::Close(n, link, why) => self.check_close(world, n, link, why, findings),
-            Moment::Expiry(n, session) => self.check_expiry(world, n, session, findings),
+            Moment::Expiry(n, session) => Self::check_expiry(world, n, session, findings),
             Moment::Event(_, Event::Proposed { zxid, record, .. }) if world.spec.limits.failover_hold_ms > 0 => {
                 self.note_proposal(*zxid, record);
             }
@@ -129,14 +131,13 @@ impl Judge for Fairness {
 impl Fairness {
     pub(super) fn new(spec: &RunSpec) -> Option<Self> {
         let (l, default) = (&spec.limits, Limits::default());
-        (l.turn_work > 0 || !l.rate_limits.is_empty()).then(|| Self {
+        let has_tiny = |knob| spec.settings.knobs.has(knob);
+        let has_little_memory = l.total_output > 0 || has_tiny(Knob::TinyClientBuffers) || has_tiny(Knob::TinyMemory);
+        let admits_freely = l.requests == 0 && l.outstanding >= default.outstanding;
+        (l.turn_work > 0 || !l.rate_limits.is_empty() || has_little_memory).then(|| Self {
             limits: l.rate_limits.iter().filter_map(|text| RateLimit::delaying(text)).collect(),
-            is_only_cause: l.requests == 0
-                && l.total_output == 0
-                && !spec.settings.knobs.has(Knob::TinyClientBuffers)
-                && !spec.settings.knobs.has(Knob::TinyMemory)
-                && l.outstanding >= default.outstanding
-                && l.client_output >= default.client_output,
+            is_only_cause: admits_freely && !has_little_memory && l.client_output >= default.client_output,
+            admits_freely,
             turns: (0..spec.servers()).map(|_| Turn::default()).collect(),
             answered: BTreeMap::new(),
             moves: BTreeMap::new(),
@@ -157,10 +158,14 @@ impl Fairness {
 
     /// Notes that server `n` is about to read `bytes` from a link, which may be all that a bystander waits for.
     fn expect_prompt_reply(&mut self, world: &World<'_>, n: usize, link: LinkId, bytes: &[u8]) {
-        let Some((c, _)) = client_on(world, n, link).filter(|_| self.is_only_cause) else { return };
+        let Some((c, _)) = client_on(world, n, link).filter(|_| self.admits_freely) else { return };
         let is_small_read = |request: &SentRequest<'_>| matches!(request.op, op::GET_DATA | op::EXISTS);
         let Some(request) = world.clients[c].only_request(bytes).filter(is_small_read) else { return };
         if world.hold_ms(n).is_some() && world.nodes[n].server().is_some_and(|peer| !peer.serving()) {
+            return;
+        }
+        let is_behind = |peer: &Peer| peer.front().connections().any(|it| it.link == link && it.undrained > 0);
+        if world.nodes[n].server().is_some_and(is_behind) {
             return;
         }
         // The requests of an expired session get no reply.
@@ -196,7 +201,10 @@ impl Fairness {
                 sent.truncate(if std::mem::replace(conn, id) == id { RATE_WINDOW } else { 0 });
                 sent.push_front(request.at);
                 // A second's worth may come at once. The server's clock may run fast, though never twice as fast.
-                let allowed = |since: Micros| u64::from(limit.per_second) * (2 * (now - since) + 1_000_000) / 1_000_000;
+                // No delay exceeds a quarter of the session's timeout.
+                let per_second =
+                    u64::from(limit.per_second).max(4000 / world.clients[c].timeout_ms().max(4) as u64 + 1);
+                let allowed = |since: Micros| per_second * (2 * (now - since) + 1_000_000) / 1_000_000;
                 if let Some((count, since)) = (0..).zip(sent.iter()).find(|(earlier, at)| *earlier > allowed(**at)) {
                     let ms = (now - since) / 1000;
                     let happened = format!("the server answers {} requests of client {} in {ms} ms", count + 1, c + 1);
@@ -230,15 +238,19 @@ impl Fairness {
     }
 
     /// Checks that leader `n` does not expire the session of a client whose requests it is holding back.
-    fn check_expiry(&self, world: &World<'_>, n: usize, session: SessionId, findings: &mut Findings) {
-        if !self.is_only_cause {
-            return;
-        }
+    fn check_expiry(world: &World<'_>, n: usize, session: SessionId, findings: &mut Findings) {
         let Some(c) = world.clients.iter().position(|client| client.session() == session) else { return };
         let conn = world.clients[c].conn.filter(|_| world.clients[c].waits_since().is_some());
         let Some(conn) = conn.and_then(|id| world.net.peek(id)) else { return };
-        if conn.ends[1].host as usize == n && conn.ends[1].alive && conn.dirs[0].read_paused {
-            let happened = format!("session {session} expires while the server has stopped reading from its client");
+        let is_heard = world.now - conn.dirs[0].announced_at < world.clients[c].timeout_ms() as Micros * 500;
+        let may_be_ending = world.clients[c].may_have_moved() || world.clients[c].has_provoked_close();
+        if conn.ends[1].host as usize == n
+            && conn.ends[1].alive
+            && conn.dirs[0].read_paused
+            && is_heard
+            && !may_be_ending
+        {
+            let happened = format!("session {session} expires although its client pings behind a request that waits");
             findings.unjustified(n, "L10", &happened, "a client that sends too much is only delayed");
         }
     }

@@ -76,7 +76,7 @@ impl Reports {
 fn count_to_reset(world: &World<'_>, n: usize, command: &AdminCommand) -> u64 {
     world.nodes[n].server().map_or(0, |peer| match command {
         AdminCommand::ResetStats => peer.front().stats().received,
-        AdminCommand::ResetConnectionStats => peer.front().connections().map(|conn| conn.received).sum(),
+        AdminCommand::ResetConnectionStats => peer.front().connections().map(|conn| conn.stats.received).sum(),
         _ => 0,
     })
 }
@@ -90,7 +90,7 @@ fn about_clients(peer: &Peer, now: Now) -> [Statement; 8] {
     let (by_link, by_path, totals) = (watches.by_link(), watches.by_path(), watches.totals());
     let (activity, possible) = (front.activity(now.mono_ms), 0..=uptime);
     let unsent: usize = front.connections().map(|conn| conn.undrained).sum();
-    let latencies = front.connections().map(|conn| conn.latency).chain([front.stats().latency]);
+    let latencies = front.connections().map(|conn| conn.stats.latency).chain([front.stats().latency]);
     let is_possible = |ms: Millis| possible.contains(&ms);
     let local_sessions: usize = front.local_sessions().iter().map(|(_, sessions)| sessions.len()).sum();
     [
@@ -113,7 +113,7 @@ fn about_clients(peer: &Peer, now: Now) -> [Statement; 8] {
         ("every local session has a time of expiry", local_sessions == front.local_session_count()),
         (
             "a connection has been sent a packet for each answered request",
-            front.connections().all(|conn| conn.sent >= conn.latency.count),
+            front.connections().all(|conn| conn.stats.sent >= conn.stats.latency.count),
         ),
     ]
 }

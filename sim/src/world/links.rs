@@ -323,6 +323,41 @@ impl World<'_> {
         let at = self.net.send(id, 0, self.now, &Sent::bytes(bytes));
         self.report_messages();
         self.arm(id, 0, at);
+        self.schedule_announcement(id);
+    }
+
+    /// Schedules the arrival of a client's next bytes, if its server has paused reading.
+    fn schedule_announcement(&mut self, id: ConnId) {
+        let Some(dir) = self.net.get(id).filter(|conn| conn.port == Port::Client).map(|conn| &mut conn.dirs[0]) else {
+            return;
+        };
+        let known = dir.announced_at.max(dir.received_at);
+        if dir.read_paused
+            && !dir.is_announcing
+            && let Some(&(at, _)) = dir.chunks.iter().find(|(at, _)| *at > known)
+        {
+            dir.is_announcing = true;
+            self.queue.push(at.max(self.now), SimEvent::Announce(id));
+        }
+    }
+
+    /// Tells a server that bytes have arrived on a connection that it does not read, as `quorate-net` does.
+    pub(super) fn announce(&mut self, id: ConnId) {
+        let Some(conn) = self.net.get(id) else { return };
+        let ([client, server], dir) = (conn.ends, &mut conn.dirs[0]);
+        dir.is_announcing = false;
+        if !dir.read_paused || !server.alive || self.nodes[server.host as usize].incarnation != server.incarnation {
+            return;
+        }
+        let is_late = self.net.blocked(client.host, server.host, Port::Client) || self.is_unresponsive(server.host);
+        let Some(dir) = self.net.get(id).map(|conn| &mut conn.dirs[0]) else { return };
+        if is_late {
+            dir.is_announcing = true;
+            return self.queue.push(self.now + SLOW_READ_INTERVAL_US, SimEvent::Announce(id));
+        }
+        dir.announced_at = self.now;
+        self.step(server.host as usize, Input::Link { link: server.link, event: LinkEvent::Bytes(&[]) });
+        self.schedule_announcement(id);
     }
 
     /// Queues a notification of newly drained bytes. The server receives it at the end of its batch or at the next
@@ -435,6 +470,7 @@ impl World<'_> {
             let at = dir.chunks.front().map_or(dir.last, |(t, _)| *t);
             self.arm(id, 1 - side, Some(at));
         }
+        self.schedule_announcement(id);
     }
 
     /// Retries the deliveries that were stalled by a partition, a pause or a powered-off machine.

@@ -86,6 +86,10 @@ pub(crate) struct Direction {
     pub(crate) lost_at: Option<Micros>,
     /// Whether the receiving process has paused reading.
     pub(crate) read_paused: bool,
+    /// When a server that has paused reading was last told that bytes have arrived.
+    pub(crate) announced_at: Micros,
+    /// Whether the next such announcement is scheduled.
+    pub(crate) is_announcing: bool,
     /// Whether this direction is in the sender's list of pending `Drained` notifications.
     pub(crate) draining: bool,
     /// Whether the window is zero, so that bytes count as drained only once the receiver has read them.

@@ -36,6 +36,8 @@ pub(crate) enum SimEvent {
     Gone(ConnId),
     /// The handshake, data or FIN arrives in one direction of a connection.
     Deliver { conn: ConnId, dir: u8 },
+    /// A client's bytes arrive at a server that has paused reading.
+    Announce(ConnId),
     /// A client's timer fires.
     Client { client: u32, turn: u32 },
     /// A fault generator produces its next fault.

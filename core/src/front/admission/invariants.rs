@@ -7,7 +7,6 @@ use crate::config::PeerConfig;
 use crate::front::Front;
 use crate::front::conn::{Conn, Stage};
 use crate::front::flow::Wait;
-use crate::front::identity::meets_enforced;
 use crate::invariant::{Checked, invariant};
 use crate::wire::client::next_frame;
 
@@ -15,7 +14,6 @@ impl Front {
     pub(in crate::front) fn check_admission(&self, cfg: &PeerConfig) -> Checked {
         for conn in self.all() {
             invariant!(conn.account.buffered() == conn.buffered(), "the input of a connection is counted");
-            invariant!(conn.searched <= conn.inbox.len(), "only buffered input has been searched for pings");
             invariant!(
                 !conn.account.is_charged() || !conn.inbox.is_empty() || conn.stage == Stage::Closing,
                 "a payment covers one request"
@@ -43,14 +41,14 @@ impl Front {
             let awaits_move_record = |slot: usize| self.conns[slot].awaits_move_record(self.moves_committed);
             self.flow.check_waiters(&accounts, awaits_move_record, cfg)?;
         }
-        self.flow.check_invariants(&accounts, self.events.counted_bytes())
+        self.flow.check_invariants(&accounts, self.log.counted_bytes())
     }
 
     fn check_wait(&self, conn: &Conn, cfg: &PeerConfig) -> Checked {
         let has_request = next_frame(conn.inbox.bytes(), usize::MAX).is_ok_and(|frame| frame.is_some());
         let has_cause = match conn.account.wait() {
             None => !has_request,
-            Some(Wait::Output) => conn.unsent() > cfg.limits.client_output_bytes,
+            Some(Wait::Output) => conn.unsent() > 0,
             Some(Wait::Pending) => {
                 conn.pending.len() >= MAX_PENDING_REQUESTS.get(self.knobs)
                     || conn.reads >= MAX_QUEUED_READS.get(self.knobs)
@@ -65,18 +63,7 @@ impl Front {
             Some(_) => has_request,
         };
         invariant!(has_cause, "a request is handled unless something keeps it waiting");
-        invariant!(
-            conn.account.is_read_past() || conn.paused == conn.account.wait().is_some(),
-            "reading pauses exactly while a request waits"
-        );
-        let may_answer = !conn.moved && conn.unsent() <= cfg.limits.client_output_bytes;
-        if conn.account.is_overtaken() && may_answer && meets_enforced(&conn.ids, &cfg.features.auth) {
-            let rest = conn.inbox.bytes().get(conn.searched..).unwrap_or_default();
-            invariant!(
-                !matches!(next_frame(rest, usize::MAX), Ok(Some(_))),
-                "the pings behind a long wait are answered"
-            );
-        }
+        invariant!(conn.paused == conn.account.wait().is_some(), "reading pauses exactly while a request waits");
         Ok(())
     }
 }

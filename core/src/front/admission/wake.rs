@@ -38,6 +38,8 @@ inputs! {
     pub fn tick() => on_tick;
     pub(crate) fn give_turn() => on_give_turn;
     pub fn applied(header: &TxnHeader, txn: &Txn<'_>, applied: &Applied) => on_applied;
+    pub fn keep_values(header: &TxnHeader, txn: &Txn<'_>) => on_keep_values;
+    pub fn batch_applied() => on_batch_applied;
     pub fn synced(link: LinkId) => on_synced;
     pub(crate) fn synced_oldest() => on_synced_oldest;
     pub fn refused(link: LinkId, session: SessionId, cxid: i32, err: ErrorCode) => on_refused;
@@ -100,12 +102,12 @@ impl Front {
         }
     }
 
-    /// Resumes the connections whose requests have been paid for under the rate limits.
+    /// Resumes the connections whose delay under a rate limit is over.
     pub(in crate::front) fn resume_delayed(&mut self, ctx: &mut FrontCtx<'_>) {
-        for (link, delay_ms) in self.flow.rates.collect(&mut self.conns, ctx.now.mono_ms) {
-            let Some(slot) = self.slot(link) else { continue };
-            self.stats.rate_delay_ms += delay_ms;
-            self.end_wait(slot, ctx);
+        while let Some(link) = self.flow.rates.pop_due(ctx.now.mono_ms) {
+            if let Some(slot) = self.slot(link) {
+                self.end_wait(slot, ctx);
+            }
         }
     }
 

@@ -14,7 +14,7 @@ use crate::knob::Knobs;
 
 /// A connection may always buffer this many bytes.
 const SMALL_INPUT_BYTES: Size = Size { usual: 8 << 10, tiny: 24 };
-/// The most that is read beyond a request that waits, in bytes.
+/// The most that is read from a held connection, in bytes.
 const READ_AHEAD_BYTES: Size = Size { usual: 1 << 20, tiny: 256 };
 /// The highest limit on the input of all connections, in bytes.
 const MAX_LIMIT_BYTES: Size = Size { usual: usize::MAX, tiny: 128 };
@@ -32,6 +32,10 @@ pub(crate) struct Buffered {
 impl Account {
     pub(crate) const fn buffered(&self) -> Buffered {
         self.buffered
+    }
+
+    pub(crate) const fn has_reservation(&self) -> bool {
+        self.reserved > 0
     }
 
     fn input_bytes(&self) -> usize {
@@ -131,10 +135,9 @@ impl InputMemory {
         if account.reserved > account.buffered.unparsed { self.read_limit(account) } else { 0 }
     }
 
-    /// Returns whether more may be read from a connection whose input is not being parsed.
+    /// Returns whether more may be read from a held connection.
     pub(crate) const fn may_read_ahead(&self, account: &Account) -> bool {
-        let waiting = if account.is_read_past() { account.buffered.first_frame } else { 0 };
         let allowed = if self.bytes < self.limit / 4 { READ_AHEAD_BYTES } else { SMALL_INPUT_BYTES };
-        account.buffered.unparsed < waiting + allowed.get(self.knobs)
+        account.buffered.unparsed < allowed.get(self.knobs)
     }
 }

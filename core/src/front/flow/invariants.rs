@@ -9,7 +9,9 @@ impl Flow {
     pub(crate) fn check_invariants(&self, accounts: &[&Account], events: usize) -> Checked {
         accounts.iter().try_for_each(|account| self.lines.check_invariants(account))?;
         self.turns.check_invariants(accounts)?;
-        self.rates.check_invariants(accounts)?;
+        for account in accounts.iter().filter(|account| account.wait() == Some(Wait::Rate)) {
+            invariant!(self.rates.delays(account.id.link), "the delay of a request has an end");
+        }
         self.input.check_invariants(accounts)?;
         self.output.check_invariants(accounts, events)
     }

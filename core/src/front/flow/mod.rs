@@ -29,9 +29,8 @@ pub(crate) use in_flight::Load;
 pub(crate) use input::Buffered;
 use input::InputMemory;
 use output::OutputMemory;
-pub(crate) use rates::RateLimitUsage;
-pub(crate) use rates::RatedRequest;
 use rates::Rates;
+pub(crate) use rates::{RateLimitUsage, RatedRequest};
 use stalls::Progress;
 use turns::Turns;
 pub(crate) use turns::work_of;
@@ -57,8 +56,8 @@ impl ConnId {
 pub(crate) struct Account {
     id: ConnId,
     next: NextRequest,
-    /// The number of rate limits that still delay the next request, or `None` if it has not been charged to them.
-    unpaid_rates: Option<usize>,
+    /// Whether the next request has been charged to the rate limits.
+    is_charged: bool,
     /// The work charged to the connection in this turn.
     spent: usize,
     buffered: Buffered,
@@ -66,6 +65,10 @@ pub(crate) struct Account {
     reserved: usize,
     /// The bytes of output that the driver has not yet reported as written, and of the replies in the spool.
     undrained: usize,
+    /// The expected bytes of the replies to the reads that are queued behind writes.
+    queued: usize,
+    /// The bytes that the socket is expected to take at once.
+    pace: usize,
     /// The memory of the lists of children that are being sent, in bytes.
     listings: usize,
     /// The results that have been encoded for the next request, which is an expensive multiRead.
@@ -78,7 +81,7 @@ pub(crate) struct Account {
 
 impl Account {
     pub(crate) fn new(slot: usize, link: LinkId) -> Self {
-        Self { id: ConnId { slot, link }, ..Self::default() }
+        Self { id: ConnId { slot, link }, pace: output::FIRST_PACE_BYTES, ..Self::default() }
     }
 }
 
@@ -118,7 +121,7 @@ impl Flow {
         Line::FOR_MEMORY.into_iter().any(|line| !self.lines.is_empty(line))
     }
 
-    /// Returns when a rate limit collects a payment or stalled clients are looked for, in ms of the monotonic clock.
+    /// Returns when a rate limit ends a delay or stalled clients are looked for, in ms of the monotonic clock.
     pub(crate) fn next_deadline(&self) -> Option<Millis> {
         earlier(self.rates.next_deadline(), self.stall_check_at)
     }
@@ -133,7 +136,7 @@ impl Flow {
     pub(crate) fn release(&mut self, account: Account, cfg: &PeerConfig) {
         self.input.release(&account);
         plant!(cfg.mutants, OutputOfClosedConnectionStaysCounted =>
-            let account = Account { undrained: 0, listings: 0, staged: None, ..account });
+            let account = Account { undrained: 0, queued: 0, listings: 0, staged: None, ..account });
         self.output.release(&account);
     }
 

@@ -1,6 +1,10 @@
 //! Bounds the memory that all connections hold together for unsent output (docs/overload.md).
 //!
-//! Output is bounded by making large reads wait, because many healthy clients may ask for large replies at once. One
+//! Each connection has a *window*: the output that it may hold. Events, values and lists of children are produced as
+//! the window has room, so they never wait for another client. A quarter of the room is guaranteed in equal parts, and
+//! half is lent to those that read fast.
+//!
+//! Any other reply, such as that of a multiRead, is encoded whole, and waits for memory if it exceeds the window. One
 //! connection at a time may exceed the limit with an *oversized* reply, so that every reply can be sent eventually. It
 //! starts only when the server's account has room for it.
 
@@ -17,10 +21,16 @@ use crate::front::size::Size;
 use crate::knob::Knobs;
 use crate::request::read::StagedRead;
 
-/// The largest output window of a connection, in bytes.
-const MAX_WINDOW_BYTES: Size = Size { usual: 256 << 10, tiny: 64 };
-/// A connection's output window, kept within this range, is the size in bytes up to which its replies never wait.
-const SMALL_BACKLOG_BYTES: (usize, usize) = (4 << 10, 64 << 10);
+/// The most bytes that a window can have, whatever the configuration.
+const MAX_WINDOW_BYTES: Size = Size { usual: 1 << 30, tiny: 128 };
+/// The most bytes that are guaranteed to a window.
+const GUARANTEED_BYTES: Size = Size { usual: 16 << 10, tiny: 32 };
+/// The bytes that are lent to a connection before it has shown how fast it reads.
+pub(super) const FIRST_PACE_BYTES: usize = 64 << 10;
+/// A window gets at most 1/N of what can still be lent, because its client may stop reading at any time.
+const LENT_DIVISOR: usize = 8;
+/// The bytes of a value that are always sent together, whatever the window.
+const LEAST_PIECE_BYTES: Size = Size { usual: 256, tiny: 4 };
 
 impl Account {
     pub(crate) const fn undrained(&self) -> usize {
@@ -35,9 +45,9 @@ impl Account {
         self.listings
     }
 
-    /// Returns the bytes of unsent output, of listings and of staged results.
+    /// Returns the bytes of unsent output, of listings, of staged results and of the replies to queued reads.
     pub(crate) fn backlog(&self) -> usize {
-        self.undrained + self.listings + self.staged_bytes()
+        self.undrained + self.listings + self.staged_bytes() + self.queued
     }
 
     fn staged_bytes(&self) -> usize {
@@ -67,13 +77,19 @@ pub(crate) struct OutputMemory {
     /// The room of the replies while nothing is scarce, in bytes.
     share: usize,
     oversized: Option<Oversized>,
+    connections: usize,
+    /// The least and the most that a window can be, in bytes.
+    guaranteed: usize,
+    max_window: usize,
     knobs: Knobs,
 }
 
 impl OutputMemory {
     pub(super) fn new(limits: &Limits, knobs: Knobs) -> Self {
         let rooms = Rooms::shares(limits);
-        Self { bytes: 0, staged: 0, rooms, share: rooms.replies, oversized: None, knobs }
+        let max_window = limits.client_output_bytes.min(MAX_WINDOW_BYTES.get(knobs));
+        let share = rooms.replies;
+        Self { bytes: 0, staged: 0, rooms, share, oversized: None, connections: 0, guaranteed: 0, max_window, knobs }
     }
 
     /// Follows a change of the memory limit.
@@ -81,8 +97,15 @@ impl OutputMemory {
         self.share = limits.total_output();
     }
 
-    pub(super) const fn set_rooms(&mut self, rooms: &Rooms) {
+    pub(super) fn set_rooms(&mut self, rooms: &Rooms) {
         self.rooms = *rooms;
+        self.set_connections(self.connections);
+    }
+
+    pub(crate) fn set_connections(&mut self, connections: usize) {
+        let share = self.rooms.replies / 4 / connections.max(1);
+        self.connections = connections;
+        self.guaranteed = share.min(GUARANTEED_BYTES.get(self.knobs)).min(self.max_window);
     }
 
     pub(crate) const fn rooms(&self) -> &Rooms {
@@ -132,12 +155,21 @@ impl OutputMemory {
         self.count(account, bytes, before);
     }
 
-    /// Records that `bytes` bytes of a connection's output have been written. `deferred` bytes remain in its spool.
-    pub(crate) fn drain(&mut self, account: &mut Account, bytes: usize, deferred: usize) {
-        let bytes = bytes.min(account.undrained);
+    /// Records that the expected size of the replies to a connection's queued reads has changed.
+    pub(crate) fn count_queued(&mut self, account: &mut Account, added: usize, removed: usize) {
+        account.queued = account.queued + added - removed;
+        self.count(account, added, removed);
+    }
+
+    /// Records that `bytes` bytes of a connection's output have been written. Its spool has `spooled` bytes of replies,
+    /// and `is_last` if nothing else.
+    pub(crate) fn drain(&mut self, account: &mut Account, bytes: usize, spooled: usize, is_last: bool) {
+        let bytes = bytes.min(account.undrained - spooled);
         account.undrained -= bytes;
         self.count(account, 0, bytes);
-        if account.undrained + deferred == 0 {
+        // The window grows until the socket no longer takes all of it at once.
+        account.pace = if account.undrained == spooled { account.pace.max(2 * bytes) } else { bytes };
+        if account.undrained == 0 && is_last {
             account.reading.reset()
         } else {
             account.reading.add(bytes)
@@ -178,9 +210,28 @@ impl OutputMemory {
         self.oversized.take_if(|oversized| oversized.id == account.id);
     }
 
-    /// Returns how many bytes each of this many connections may have with the driver before its events are spooled.
-    pub(crate) fn window(&self, connections: usize) -> usize {
-        (self.rooms.replies / 2 / connections.max(1)).clamp(1, MAX_WINDOW_BYTES.get(self.knobs))
+    fn lendable(&self) -> usize {
+        (self.rooms.replies / 2).saturating_sub(self.counted_bytes())
+    }
+
+    /// Returns the bytes of output that a connection may hold now.
+    #[inline]
+    pub(crate) fn window(&self, account: &Account) -> usize {
+        account.pace.min(self.lendable() / LENT_DIVISOR).clamp(self.guaranteed, self.max_window)
+    }
+
+    /// Returns the window that a transaction fills. It is small, because there may be thousands of watchers.
+    pub(crate) const fn event_window(&self) -> usize {
+        self.guaranteed / 4
+    }
+
+    pub(crate) const fn least_piece(&self) -> usize {
+        LEAST_PIECE_BYTES.get(self.knobs)
+    }
+
+    /// Returns the bytes of a list of children that are encoded at once. That is faster, and the result can be cached.
+    pub(crate) fn list_bytes(&self, account: &Account) -> usize {
+        self.lendable().max(self.window(account)).clamp(1, self.rooms.list)
     }
 
     /// Returns whether a reply of any size may be sent.
@@ -197,7 +248,7 @@ impl OutputMemory {
         self.expected() <= self.rooms.results_now
     }
 
-    /// Returns whether this many bytes of unread events come near the point at which a watcher is closed.
+    /// Returns whether this many bytes of unread events and old values come near the point at which a watcher is closed.
     pub(crate) const fn is_event_backlog(&self, events: usize) -> bool {
         events / 3 > self.rooms.overflow / 4
     }
@@ -207,10 +258,9 @@ impl OutputMemory {
         self.counted_bytes() + events > self.rooms.overflow
     }
 
-    /// Decides whether there is room for a reply of this size, while this many connections are open.
-    pub(crate) fn reserve(&mut self, account: &Account, bytes: usize, connections: usize) -> Result<(), Wait> {
-        let small_backlog = self.window(connections).clamp(SMALL_BACKLOG_BYTES.0, SMALL_BACKLOG_BYTES.1);
-        if account.undrained.saturating_add(bytes) <= small_backlog.min(self.large_reply()) {
+    /// Decides whether there is room for a whole reply of this size.
+    pub(crate) fn reserve(&mut self, account: &Account, bytes: usize) -> Result<(), Wait> {
+        if account.undrained.saturating_add(bytes) <= self.window(account).max(self.least_piece()) {
             return Ok(());
         }
         if bytes > self.large_reply() {

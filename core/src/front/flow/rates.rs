@@ -1,12 +1,12 @@
 //! Applies the configured rate limits (docs/overload.md).
 //!
-//! Each bucket stores the time at which its operations so far will have been paid for, which may be at most a second
-//! away. A request that does not fit joins the bucket's queue, whose members pay for one operation each in turn.
-//! Nothing is paid in advance, so no request waits for the whole of a large multi, or for a client that has left.
+//! Each bucket stores the time at which its operations so far will have been paid for. A request runs once that is less
+//! than a second away, and its own operations delay only later requests, so connections take turns.
+//!
+//! No reply may overtake another, so a delayed client hears nothing. A delay is therefore cut short before the client
+//! would give up its connection.
 
-mod invariants;
-
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
@@ -17,15 +17,16 @@ use siphasher::sip::SipHasher13;
 
 use crate::config::{PeerConfig, RateLimit};
 use crate::event::{Event, Outbox};
-use crate::front::flow::{Account, ConnId, Wait};
+use crate::front::flow::Account;
 use crate::ids::{LinkId, Millis, SessionId};
 use crate::request::read::paths;
-use crate::slots::Slots;
 use crate::tree::acl;
 use crate::wire::records::Id;
 
 const NANOS_PER_MS: i64 = 1_000_000;
 const NANOS_PER_SECOND: i64 = 1_000_000_000;
+/// A request is delayed for at most 1/N of its session's timeout. Clients ping after a third, and leave after two.
+const TIMEOUT_DIVISOR: Millis = 4;
 /// The minimum interval between two warnings about one limit, in ms.
 const WARNING_INTERVAL_MS: Millis = 60_000;
 /// The number of buckets below which idle ones are not removed.
@@ -46,60 +47,32 @@ pub(crate) struct RatedRequest<'a> {
     pub(crate) is_write: bool,
     pub(crate) body: &'a [u8],
     pub(crate) session: SessionId,
+    pub(crate) timeout: Millis,
     pub(crate) remote: SocketAddr,
     pub(crate) ids: &'a [Id<'static>],
 }
 
-/// Identifies a bucket by the index of its limit and a hash of the address or identity.
-type BucketKey = (usize, u64);
-
-/// The operations of a delayed request that a bucket has yet to allow.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-struct Debt {
-    conn: ConnId,
-    operations: usize,
-    /// When the delay began, in ms of the monotonic clock.
-    since: Millis,
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-struct Bucket {
-    /// The cost of one operation, in ns.
-    cost: i64,
-    /// When the operations so far will have been paid for, in ns of the monotonic clock.
-    paid_at: i64,
-    queue: VecDeque<Debt>,
-}
-
-impl Bucket {
-    /// Pays for this many operations if that is possible now, and returns whether it was.
-    fn pay(&mut self, operations: usize, now: Millis) -> bool {
-        let now = now.saturating_mul(NANOS_PER_MS);
-        let paid_at = now.max(self.paid_at).saturating_add(self.cost.saturating_mul(operations as i64));
-        let fits = paid_at - now <= NANOS_PER_SECOND;
-        if fits {
-            self.paid_at = paid_at;
-        }
-        fits
-    }
-
-    /// Returns when one more operation can be paid for, in ms of the monotonic clock.
-    fn next_payment(&self, now: Millis) -> Millis {
-        now.max((self.paid_at + self.cost - NANOS_PER_SECOND + NANOS_PER_MS - 1).div_euclid(NANOS_PER_MS))
-    }
+/// What the rate limits do with a request.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Delay {
+    pub(crate) is_exceeded: bool,
+    pub(crate) ms: Millis,
+    /// Whether a limit would need a longer delay than the client can bear.
+    pub(crate) is_cut_short: bool,
 }
 
 /// The state of all rate limits.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Rates {
-    buckets: BTreeMap<BucketKey, Bucket>,
+    /// When each bucket is paid for, in ns of the monotonic clock, by the index of its limit and a hash of its owner.
+    buckets: BTreeMap<(usize, u64), i64>,
     /// The number of buckets at which the idle ones are removed.
     prune_at: usize,
     usage: Vec<RateLimitUsage>,
     /// The earliest time for the next warning about each limit, in ms of the monotonic clock.
     next_warning: Vec<Millis>,
-    /// The buckets with a queue, by the time of their next payment.
-    due: BTreeSet<(Millis, BucketKey)>,
+    /// The connections whose requests are delayed, by the end of the delay.
+    due: BTreeSet<(Millis, LinkId)>,
 }
 
 impl Rates {
@@ -117,12 +90,22 @@ impl Rates {
         self.due.first().map(|(at, _)| *at)
     }
 
+    pub(super) fn delays(&self, link: LinkId) -> bool {
+        self.due.iter().any(|(_, delayed)| *delayed == link)
+    }
+
+    /// Removes and returns a connection whose delay is over.
+    pub(crate) fn pop_due(&mut self, now: Millis) -> Option<LinkId> {
+        self.next_deadline().filter(|at| *at <= now)?;
+        self.due.pop_first().map(|(_, link)| link)
+    }
+
     /// Returns the counters of each limit, in the order of the configuration.
     pub(crate) fn usage(&self) -> &[RateLimitUsage] {
         &self.usage
     }
 
-    /// Charges a connection's next request to the limits that match it, and returns whether it exceeds any.
+    /// Charges a connection's next request to the limits that match it.
     pub(crate) fn charge(
         &mut self,
         account: &mut Account,
@@ -130,30 +113,30 @@ impl Rates {
         now: Millis,
         cfg: &PeerConfig,
         out: &mut Outbox,
-    ) -> bool {
-        let (unpaid, mut is_exceeded) = (account.unpaid_rates.insert(0), false);
+    ) -> Delay {
+        let (mut delay, longest) = (Delay::default(), request.timeout / TIMEOUT_DIVISOR);
+        account.is_charged = true;
         if acl::is_super(request.ids) {
-            return false;
+            return delay;
         }
         for (i, limit) in cfg.limits.fairness.rate_limits.iter().enumerate() {
-            let (mut counted, mut exceeded) = (None, 0);
+            let (mut counted, mut needed) = (None, 0);
             let ids = request.ids.iter().map(|id| (id.scheme(), id.id()));
             limit.for_each_owner(request.remote.ip().to_canonical(), ids, |owner| {
                 let operations =
                     *counted.get_or_insert_with(|| limit.count(request.is_write, paths(request.code, request.body)));
-                let debt = Debt { conn: account.id, operations, since: now };
-                if operations > 0 && !self.charge_bucket((i, owner_hash(owner, cfg.seed)), limit, debt) {
-                    exceeded += 1;
+                if operations > 0 {
+                    needed = needed.max(self.pay((i, owner_hash(owner, cfg.seed)), limit, operations, now, cfg));
                 }
             });
-            if exceeded == 0 {
+            if needed == 0 {
                 continue;
             }
-            is_exceeded = true;
+            let ms = if limit.count_only { 0 } else { needed.min(longest) };
+            let is_cut_short = delay.is_cut_short || (!limit.count_only && needed > longest);
+            delay = Delay { is_exceeded: true, ms: delay.ms.max(ms), is_cut_short };
             self.usage[i].exceeded += 1;
-            if !limit.count_only {
-                *unpaid += exceeded;
-            }
+            self.usage[i].delay_ms += ms.unsigned_abs();
             if self.next_warning[i] <= now {
                 self.next_warning[i] = now + WARNING_INTERVAL_MS;
                 let effect = if limit.count_only { "counted but not delayed" } else { "delayed" };
@@ -163,64 +146,34 @@ impl Rates {
                 )));
             }
         }
-        is_exceeded
+        self.due.extend((delay.ms > 0).then_some((now + delay.ms, account.id.link)));
+        delay
     }
 
-    /// Charges a request to a bucket of `limit`, and returns whether it is within the limit. If not, it joins the
-    /// queue, unless the limit only counts.
-    fn charge_bucket(&mut self, key: BucketKey, limit: &RateLimit, debt: Debt) -> bool {
-        let (now, now_ns) = (debt.since, debt.since.saturating_mul(NANOS_PER_MS));
+    /// Adds operations to a bucket of `limit`, and returns for how many ms the first of them is too early.
+    fn pay(
+        &mut self,
+        key: (usize, u64),
+        limit: &RateLimit,
+        operations: usize,
+        now: Millis,
+        cfg: &PeerConfig,
+    ) -> Millis {
+        let (now, cost) = (now.saturating_mul(NANOS_PER_MS), NANOS_PER_SECOND / i64::from(limit.per_second.max(1)));
         if self.buckets.len() >= self.prune_at {
-            self.buckets.retain(|_, bucket| bucket.paid_at > now_ns || !bucket.queue.is_empty());
+            self.buckets.retain(|_, paid_at| *paid_at > now);
             self.prune_at = MIN_BUCKETS.max(2 * self.buckets.len());
         }
-        let bucket = self.buckets.entry(key).or_insert_with(|| Bucket {
-            cost: NANOS_PER_SECOND / i64::from(limit.per_second.max(1)),
-            paid_at: now_ns,
-            queue: VecDeque::new(),
-        });
-        if bucket.queue.is_empty() && bucket.pay(debt.operations, now) {
-            return true;
+        let paid_at = self.buckets.entry(key).or_insert(now);
+        let debt = (*paid_at - now).max(0);
+        let early = (debt + cost - NANOS_PER_SECOND).max(0);
+        if early == 0 || !limit.count_only {
+            // A debt beyond the longest delay would slow no request further, and only outlast the load.
+            let most =
+                NANOS_PER_SECOND + cfg.timing.max_session_ms.min(i32::MAX.into()) / TIMEOUT_DIVISOR * NANOS_PER_MS;
+            *paid_at = now + (debt + cost * operations as i64).min(most);
         }
-        if !limit.count_only {
-            if bucket.queue.is_empty() {
-                self.due.insert((bucket.next_payment(now), key));
-            }
-            bucket.queue.push_back(debt);
-        }
-        false
-    }
-
-    /// Lets the queues pay what is due, and returns the connections whose requests are paid for, each with its delay
-    /// in ms. Requests that no longer wait pay nothing.
-    pub(crate) fn collect(&mut self, conns: &mut Slots<impl AsMut<Account>>, now: Millis) -> Vec<(LinkId, u64)> {
-        let mut settled = Vec::new();
-        while let Some((at, key)) = self.due.first().copied()
-            && at <= now
-        {
-            self.due.pop_first();
-            let bucket = self.buckets.get_mut(&key).expect("a bucket with a queue is kept");
-            while let Some(debt) = bucket.queue.pop_front() {
-                let waiting = debt.conn.account(conns).filter(|account| account.wait() == Some(Wait::Rate));
-                let Some(account) = waiting else { continue };
-                if !bucket.pay(1, now) {
-                    bucket.queue.push_front(debt);
-                    self.due.insert((bucket.next_payment(now + 1), key));
-                    break;
-                }
-                if debt.operations > 1 {
-                    bucket.queue.push_back(Debt { operations: debt.operations - 1, ..debt });
-                    continue;
-                }
-                let delay_ms = (now - debt.since).unsigned_abs();
-                self.usage[key.0].delay_ms += delay_ms;
-                *account.unpaid_rates.as_mut().expect("a delayed request has been charged") -= 1;
-                if account.is_paid() {
-                    settled.push((debt.conn.link, delay_ms));
-                }
-            }
-        }
-        settled
+        (early + NANOS_PER_MS - 1) / NANOS_PER_MS
     }
 }
 
@@ -234,11 +187,6 @@ fn owner_hash(owner: impl Hash, seed: u64) -> u64 {
 impl Account {
     /// Returns whether the next request has been charged to the rate limits.
     pub(crate) const fn is_charged(&self) -> bool {
-        self.unpaid_rates.is_some()
-    }
-
-    /// Returns whether the next request has been charged, and no rate limit delays it.
-    pub(crate) const fn is_paid(&self) -> bool {
-        matches!(self.unpaid_rates, Some(0))
+        self.is_charged
     }
 }

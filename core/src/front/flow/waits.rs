@@ -14,7 +14,7 @@ use crate::slots::Slots;
 /// What a connection's next request waits for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) enum Wait {
-    /// The client has too much unread output.
+    /// The connection's window is full.
     Output,
     /// The connection has too many pending requests, or a sync or a SASL step that nothing may overtake.
     Pending,
@@ -75,15 +75,9 @@ impl Wait {
     const fn lasts(self) -> bool {
         !matches!(self, Self::Output | Self::Pending | Self::InFlight | Self::Throttler)
     }
-
-    /// Returns whether pings overtake a request that has waited for long. That misleads a client which matches replies
-    /// by their order, so it is kept for the waits that a client which gives up would begin again for ever.
-    const fn lets_pings_pass(self) -> bool {
-        matches!(self, Self::Rate | Self::MoveRecord)
-    }
 }
 
-/// A queue of connections that wait for the same thing. Each rate limit has queues of its own.
+/// A queue of connections that wait for the same thing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Line {
     InFlight,
@@ -110,20 +104,6 @@ pub(super) struct NextRequest {
     is_in_line: [bool; LINES],
     /// When the request began to wait in the request throttler, in ms of the monotonic clock.
     throttled_since: Option<Millis>,
-    /// When the request began a wait that lets pings pass, in ms of the monotonic clock.
-    delayed_since: Option<Millis>,
-    /// When the request, which has arrived whole, began to wait for anything but its own client, in the same ms.
-    waiting_since: Option<Millis>,
-    /// Whether reading goes on behind the request.
-    is_read_past: bool,
-    /// Whether the input is being searched for pings.
-    is_overtaken: bool,
-}
-
-impl NextRequest {
-    const fn end_long_wait(&mut self) {
-        (self.waiting_since, self.is_read_past) = (None, false);
-    }
 }
 
 impl Account {
@@ -142,36 +122,12 @@ impl Account {
 
     /// Records that the next request is handled now.
     pub(crate) const fn note_admitted(&mut self) {
-        self.next.end_long_wait();
-        self.next = NextRequest { wait: None, delayed_since: None, is_overtaken: false, ..self.next };
-        self.unpaid_rates = None;
+        (self.next.wait, self.is_charged) = (None, false);
     }
 
     /// Returns how long the request has waited in the request throttler, in ms, if it has.
     pub(crate) fn throttled_for(&self, now: Millis) -> Option<Millis> {
         self.next.throttled_since.map(|since| now - since)
-    }
-
-    /// Lets reading go on behind a request that has waited since `since`, and lets pings overtake one that has been
-    /// delayed since then.
-    pub(crate) fn note_long_wait(&mut self, since: Millis) {
-        let next = &mut self.next;
-        next.is_read_past |= next.waiting_since.is_some_and(|began| began <= since);
-        next.is_overtaken |= next.delayed_since.is_some_and(|began| began <= since);
-    }
-
-    /// Returns whether [`Account::note_long_wait`] would change anything if the wait lasted.
-    pub(crate) const fn may_become_long_wait(&self) -> bool {
-        let next = &self.next;
-        (next.waiting_since.is_some() && !next.is_read_past) || (next.delayed_since.is_some() && !next.is_overtaken)
-    }
-
-    pub(crate) const fn is_read_past(&self) -> bool {
-        self.next.is_read_past || self.next.is_overtaken
-    }
-
-    pub(crate) const fn is_overtaken(&self) -> bool {
-        self.next.is_overtaken
     }
 
     fn waits_in(&self, line: Line) -> bool {
@@ -200,19 +156,6 @@ impl Lines {
             next.throttled_since = None;
         } else if wait == Some(Wait::Throttler) {
             next.throttled_since.get_or_insert(now);
-        }
-        let is_whole = (1..=account.buffered.unparsed).contains(&account.buffered.first_frame);
-        // The throttler counts its time for all buffered requests, so none may arrive meanwhile.
-        if is_whole && next.throttled_since.is_none() && wait.is_some_and(|wait| wait != Wait::Output) {
-            next.waiting_since.get_or_insert(now);
-        } else {
-            next.end_long_wait();
-        }
-        if wait.is_some_and(Wait::lets_pings_pass) {
-            next.delayed_since.get_or_insert(now);
-        } else {
-            next.delayed_since = None;
-            next.is_overtaken = false;
         }
         if let Some(line) = wait.and_then(Wait::line)
             && !core::mem::replace(&mut next.is_in_line[line as usize], true)

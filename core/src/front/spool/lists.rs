@@ -24,7 +24,7 @@ impl Sink<'_> {
     pub(in crate::front) fn send_list(&mut self, LongList { pieces, rest, end }: LongList) -> usize {
         pieces.into_iter().for_each(|piece| self.send_shared(piece));
         let unsent = rest.as_ref().map_or(0, Listing::unsent_bytes);
-        self.spool.listed_bytes += unsent;
+        self.spool.rest_bytes += unsent;
         self.spool.segments.extend(rest.map(|rest| Segment::Listing(Box::new(rest))));
         if !end.is_empty() {
             self.send_shared(end.into());
@@ -48,15 +48,15 @@ impl Front {
     fn count_listings(&mut self, slot: usize) -> bool {
         let conn = &mut self.conns[slot];
         self.flow.output.set_listings(&mut conn.account, conn.spool.listings().map(Listing::held_bytes).sum());
-        conn.spool.listed_bytes > 0
+        conn.spool.listings().next().is_some()
     }
 
-    /// Sends the next piece of a listing that was first in its spool.
-    pub(super) fn send_listed(&mut self, slot: usize, mut listing: Box<Listing>, ctx: &mut FrontCtx<'_>) {
+    /// Sends about `room` bytes of a listing that was first in its spool.
+    pub(super) fn send_listed(&mut self, slot: usize, mut listing: Box<Listing>, room: usize, ctx: &mut FrontCtx<'_>) {
         let conn = &mut self.conns[slot];
-        let piece = listing.next_piece(ctx.tree).expect("connections are closed before the tree is replaced");
+        let piece = listing.next_piece(ctx.tree, room).expect("connections are closed before the tree is replaced");
         let bytes = piece.len();
-        conn.spool.listed_bytes -= bytes;
+        conn.spool.rest_bytes -= bytes;
         ctx.out.send_owned(conn.link, piece);
         if listing.unsent_bytes() > 0 {
             conn.spool.segments.push_front(Segment::Listing(listing));

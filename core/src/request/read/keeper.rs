@@ -262,3 +262,8 @@ fn put_list(
     }
     Ok(())
 }
+
+/// Returns whether the server answers a read of this path in Keeper's dialect itself.
+pub(super) fn is_announcement(path: &str) -> bool {
+    matches!(path, keeper::FEATURE_FLAGS_PATH | keeper::API_VERSION_PATH | keeper::MAX_REQUEST_SIZE_PATH)
+}

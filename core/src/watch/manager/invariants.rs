@@ -13,6 +13,14 @@ impl WatchManager {
         invariant!(count(Modes::DATA_TABLE) == self.data_watches, "the number of data watches equals a recount");
         invariant!(count(Modes::CHILD_TABLE) == self.child_watches, "the number of child watches equals a recount");
         invariant!(count(Modes::RECURSIVE) == self.recursive, "the number of recursive watches equals a recount");
+        for (at, _) in self.table.paths.iter() {
+            let count = |modes| self.table.on_path(at as u32).filter(|watch| watch.modes.has(modes)).count() as u32;
+            let (counts, unknown) = self.lasting.get(&(at as u32)).map_or(([0, 0], Modes::default()), |lasting| {
+                ([lasting.persistent, lasting.recursive], Modes::ONE_SHOT.without(lasting.one_shot))
+            });
+            invariant!(counts == [Modes::PERSISTENT, Modes::RECURSIVE].map(count), "lasting watches are counted");
+            invariant!(count(unknown) == 0, "the one-shot watches beside lasting ones are known");
+        }
         for (_, conn) in self.table.conns.iter() {
             invariant!(is_open(conn.link) || self.retired.contains(&conn.link), "a closed connection leaves no watch");
             invariant!(conn.last_event <= self.event, "no connection is marked for an event that is yet to come");

@@ -499,7 +499,14 @@ impl World {
     }
 
     fn arrive(&mut self, c: usize, e: usize) {
-        if self.is_held(c, e) || self.conns[c].ends[e].paused || !self.conns[c].ends[e].open {
+        let end = &self.conns[c].ends[e];
+        if self.is_held(c, e) || !end.open {
+            return;
+        }
+        if end.paused {
+            if self.conns[c].port == Port::Client && matches!(end.inbound.back(), Some(Item::Bytes(_))) {
+                self.step(&end.name.clone(), Input::Link { link: end.link, event: LinkEvent::Bytes(&[]) });
+            }
             return;
         }
         let Some(item) = self.conns[c].ends[e].inbound.pop_front() else { return };

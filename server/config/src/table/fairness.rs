@@ -19,8 +19,8 @@ pub(super) static KEYS: &[Key] = &[
          one byte, so the default is about a millisecond."),
     Key::new("quorate.fairness.maxOutputBytes", File, "bytes", "1/16 of the memory limit",
         int(1 << 20, i64::MAX, |s, v| s.peer.limits.fairness.output_bytes = to_usize(v)),
-        "The limit on the unsent replies and watch events of all clients. At the limit, large reads wait, and \
-         clients that do not read are disconnected."),
+        "The limit on the unsent replies and watch events of all clients. At the limit, large multiReads wait, \
+         and clients that do not read are disconnected."),
     Key::new("quorate.fairness.maxInputBytes", File, "bytes", "1/16 of the memory limit",
         int(1 << 20, i64::MAX, |s, v| s.peer.limits.fairness.input_bytes = to_usize(v)),
         "The limit on the buffered requests of all clients. It is at least three times jute.maxbuffer. At the \

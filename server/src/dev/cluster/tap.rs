@@ -160,6 +160,9 @@ impl Machine for TappedMachine {
     fn read_limit(&self, link: LinkId) -> usize {
         self.inner.read_limit(link)
     }
+    fn memory_limit(&self) -> Option<u64> {
+        self.inner.memory_limit()
+    }
     fn wants_checksums(&self) -> bool {
         self.inner.wants_checksums()
     }

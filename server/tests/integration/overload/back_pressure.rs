@@ -30,8 +30,8 @@ fn many_writers_of_large_values_wait_for_memory_and_keep_their_sessions() {
     let (bystander, start) = (s.connect(), s.now.mono_ms);
     for round in 0.. {
         for (link, unsent) in &mut writers {
-            if unsent.is_empty() {
-                s.send(*link, &[Request::Ping]);
+            if unsent.is_empty() || s.paused.contains(link) {
+                s.ping(*link);
             }
             s.read_from(*link, unsent);
             assert!(s.peer.front().buffered_input() <= LIMIT + frames.len() / 2 + 60 * SMALL_BYTES);

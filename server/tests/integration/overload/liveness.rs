@@ -6,84 +6,68 @@ use quorate_core::wire::client::Request;
 
 use super::rates::limited;
 use super::totals::server;
-use super::{Server, TIMEOUT_MS, get, set};
+use super::{Server, TIMEOUT_MS, assert_all_answered, get, set};
 
 const STEP_MS: Millis = 500;
+const TIMEOUT: Millis = TIMEOUT_MS as Millis;
 
-/// Lets one client ping and one fall silent while `request` waits, and checks that only the second loses its session.
-/// `keep_waiting` runs at every step.
-fn only_the_silent_client_expires(s: &mut Server, request: &Request<'_>, mut keep_waiting: impl FnMut(&mut Server)) {
-    let (alive, silent) = (s.connect(), s.connect_from("10.0.0.2"));
-    [alive, silent].into_iter().for_each(|link| s.send(link, std::slice::from_ref(request)));
-    let timeout = Millis::from(TIMEOUT_MS);
-    let latest = timeout + timeout / 12 + s.peer.config().timing.tick_ms + STEP_MS;
-    for waited in (STEP_MS..3 * timeout).step_by(STEP_MS as usize) {
-        keep_waiting(s);
+fn expired(s: &Server) -> usize {
+    s.events.iter().filter(|event| matches!(event, Event::SessionExpired { .. })).count()
+}
+
+/// Returns a server with a large value and without a session.
+fn deserted() -> Server {
+    let mut s = server();
+    s.sleep(2 * TIMEOUT);
+    s.events.clear();
+    s
+}
+
+/// Runs `step` for three timeouts, and checks that only the session of `silent` expires, and in time.
+fn only_one_expires(s: &mut Server, silent: LinkId, mut step: impl FnMut(&mut Server)) {
+    let latest = TIMEOUT + s.peer.config().timing.tick_ms + STEP_MS;
+    for waited in (STEP_MS..3 * TIMEOUT).step_by(STEP_MS as usize) {
+        step(s);
         s.sleep(STEP_MS);
-        // Only a connection that is read shows that it has been closed.
-        assert!(waited < timeout / 6 || !(s.paused.contains(&alive) || s.paused.contains(&silent)));
-        if !s.paused.contains(&alive) {
-            s.send(alive, &[Request::Ping]);
-        }
-        let expired = s.events.iter().filter(|event| matches!(event, Event::SessionExpired { .. })).count();
-        assert!(waited >= timeout || expired == 0, "after {waited} ms");
-        assert!(waited < latest || (expired == 1 && s.closed.contains_key(&silent)), "{expired}: {:?}", s.closed);
+        assert!(waited >= TIMEOUT || expired(s) == 0, "after {waited} ms");
+        assert!(waited < latest || (expired(s) == 1 && s.closed.keys().eq([&silent])), "{:?}", s.closed);
     }
-    assert!(s.replies(alive).is_empty(), "the request must wait throughout");
-    assert!(!s.closed.contains_key(&alive));
 }
 
 #[test]
-fn a_client_that_waits_for_reply_memory_must_ping() {
-    let mut s = server();
-    // The session of the client that has created the value must not expire during the test.
-    s.sleep(2 * Millis::from(TIMEOUT_MS));
-    s.events.clear();
-    let slow: Vec<LinkId> = (0..64).map(|_| s.connect_stalled()).collect();
-    slow.iter().for_each(|link| s.send(*link, &[get("/large")]));
-    s.sleep(0);
-    only_the_silent_client_expires(&mut s, &get("/large"), |s| {
-        for link in &slow {
-            s.read_slowly(*link, 20_000);
-            if !s.paused.contains(link) {
-                s.send(*link, &[Request::Ping]);
-            }
-        }
+fn a_client_that_waits_for_memory_must_ping_and_no_ping_overtakes_its_request() {
+    let (mut s, oversized) = (deserted(), [Request::MultiRead(vec![get("/large"); 40])]);
+    let (slow, alive, silent) = (s.connect_stalled(), s.connect(), s.connect());
+    for link in [slow, alive, silent] {
+        s.send(link, &oversized);
+        s.sleep(0);
+    }
+    only_one_expires(&mut s, silent, |s| {
+        s.read_slowly(slow, 20_000);
+        s.ping(alive);
+    });
+    assert_eq!(s.frames(alive), []);
+}
+
+/// The C client sends no ping while a request is outstanding.
+#[test]
+fn reading_a_long_reply_is_contact_and_taking_events_is_not() {
+    let mut s = deserted();
+    let (reader, frozen, writer) = (s.connect_stalled(), s.connect(), s.connect());
+    s.ok(frozen, Request::AddWatch { path: Some("/".into()), mode: 1 });
+    s.send(reader, &[get("/large")]);
+    only_one_expires(&mut s, frozen, |s| {
+        s.read_slowly(reader, 5000);
+        s.ok(writer, Request::Multi(vec![set("/", b""); 500]));
     });
 }
 
 #[test]
-fn a_client_that_waits_for_a_rate_limit_must_ping() {
+fn requests_that_run_after_a_delay_are_contact() {
     let mut s = limited("1 writes/s per address");
-    only_the_silent_client_expires(&mut s, &Request::Multi(vec![set("/", b""); 100]), |_| ());
-}
-
-/// The C client sends no ping while a request is outstanding, and events keep it from reconnecting.
-#[test]
-fn a_client_that_waits_and_takes_events_need_not_ping() {
-    let mut s = limited("1 writes/s per address");
-    let (waiting, writer) = (s.connect(), s.connect_from("10.0.0.2"));
-    s.ok(waiting, Request::AddWatch { path: Some("/".into()), mode: 1 });
-    s.send(waiting, &[Request::Multi(vec![set("/", b""); 30])]);
-    for _ in 0..10 {
-        s.sleep(Millis::from(TIMEOUT_MS) / 2);
-        s.ok(writer, set("/", b""));
-    }
-    assert!(s.closed.is_empty(), "{:?}", s.closed);
-    assert!(s.frames(waiting).iter().any(|frame| frame.xid == 1));
-}
-
-/// Without a frame, the C client disconnects after two thirds of its timeout. The next server that it tries may hang.
-#[test]
-fn a_client_that_gives_up_a_wait_has_its_whole_timeout_to_reconnect() {
-    let mut s = limited("1 writes/s per address");
-    let (link, timeout) = (s.connect(), Millis::from(TIMEOUT_MS));
-    let has_expired = |s: &Server| s.events.iter().any(|event| matches!(event, Event::SessionExpired { .. }));
-    s.send(link, &[Request::Multi(vec![set("/", b""); 30])]);
-    s.sleep(2 * timeout / 3);
-    s.disconnect(link);
-    s.sleep(timeout);
-    assert!(!has_expired(&s));
-    s.sleep(s.peer.config().timing.tick_ms);
-    assert!(has_expired(&s));
+    let link = s.connect();
+    s.send(link, &vec![set("/", b""); 30]);
+    s.sleep(30_000);
+    assert_all_answered(&s.frames(link), 30);
+    assert!(s.closed.is_empty() && expired(&s) == 0);
 }

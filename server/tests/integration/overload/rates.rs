@@ -45,48 +45,38 @@ fn requests_over_the_rate_are_delayed_and_all_succeed() {
 }
 
 #[test]
-fn session_outlives_a_delay_of_many_timeouts_and_each_ping_is_answered_once() {
+fn a_delay_ends_before_the_client_gives_up_and_no_ping_overtakes_it() {
     let mut s = limited("1 writes/s per address");
-    let link = s.connect();
-    s.send(link, &[Request::Multi(vec![set("/", b""); 61]), get("/")]);
-    for _ in 0..59_000 / (TIMEOUT_MS / 3) {
-        s.sleep((TIMEOUT_MS / 3).into());
-        assert!(!s.paused.contains(&link) && s.frames(link).is_empty());
-        s.send(link, &[Request::Ping]);
-        assert_eq!(s.frames(link).iter().map(|frame| frame.xid).collect::<Vec<_>>(), [xid::PING]);
-    }
-    s.sleep(2000);
-    assert_all_answered(&s.frames(link), 2);
-    assert!(s.closed.is_empty() && !s.events.iter().any(|e| matches!(e, Event::SessionExpired { .. })));
+    let (link, longest) = (s.connect(), i64::from(TIMEOUT_MS / 4));
+    s.ok(link, Request::Multi(vec![set("/", b""); 60]));
+    s.send(link, &[set("/", b""), Request::Ping]);
+    s.sleep(longest - 1);
+    assert_eq!(s.frames(link), []);
+    s.sleep(1);
+    assert_eq!(s.frames(link).iter().map(|frame| frame.xid).collect::<Vec<_>>(), [1, xid::PING]);
+    assert_eq!(s.peer.front().stats().rate_overruns, 1);
 }
 
 #[test]
-fn a_write_takes_turns_with_the_operations_of_a_large_multi() {
+fn a_multi_delays_later_requests_by_its_operations() {
     let mut s = limited("50 writes/s for subtree /");
     let (batch, other) = (s.connect(), s.connect());
-    s.send(batch, &[Request::Multi(vec![set("/", b""); 1500])]);
-    s.sleep(500);
+    s.ok(batch, Request::Multi(vec![set("/", b""); 99]));
     s.send(other, &[set("/", b"")]);
-    s.sleep(40);
+    s.sleep(999);
+    assert_eq!(s.replies(other), []);
+    s.sleep(1);
     assert_all_answered(&s.replies(other), 1);
-    for _ in 0..20 {
-        s.sleep(1420);
-        s.send(batch, &[Request::Ping]);
-    }
-    assert_eq!(s.replies(batch), []);
-    s.sleep(100);
-    assert_all_answered(&s.replies(batch), 1);
 }
 
 #[test]
-fn nobody_waits_for_the_requests_of_clients_that_have_left() {
-    let mut s = limited("10 writes/s for subtree /");
-    let (gone, other): (Vec<_>, _) = ((0..200).map(|_| s.connect()).collect(), s.connect());
-    gone.iter().chain([&other]).for_each(|link| s.send(*link, &[set("/", b"")]));
-    s.sleep(0);
-    gone.into_iter().for_each(|link| s.disconnect(link));
-    s.sleep(100);
-    assert_all_answered(&s.replies(other), 1);
+fn a_debt_ends_soon_after_its_load() {
+    let mut s = limited("1 writes/s for subtree /");
+    let batch = s.connect();
+    s.ok(batch, Request::Multi(vec![set("/", b""); 1000]));
+    s.sleep(s.peer.config().timing.max_session_ms / 4 + 1000);
+    let other = s.connect();
+    s.ok(other, set("/", b""));
 }
 
 #[test]
@@ -149,10 +139,10 @@ fn connections_share_a_rate_in_turn() {
     let mut s = limited("10 writes/s for subtree /");
     let (greedy, modest, gone) = (s.connect(), s.connect(), s.connect());
     s.send(greedy, &vec![set("/", b""); 1000]);
-    s.send(gone, &[Request::Multi(vec![set("/", b""); 1000])]);
+    s.send(gone, &vec![set("/", b""); 1000]);
     s.disconnect(gone);
     s.send(modest, &[set("/", b"")]);
-    s.sleep(200);
+    s.sleep(300);
     assert_all_answered(&s.replies(modest), 1);
 }
 

@@ -3,7 +3,7 @@
 use quorate_core::error::CloseReason;
 use quorate_core::wire::client::{Request, xid};
 
-use super::{Server, assert_all_answered, create, get};
+use super::{Server, assert_all_answered, create, create_request, get, set};
 
 pub(super) const LIMIT: usize = 8 << 20;
 const VALUE_BYTES: usize = 500_000;
@@ -25,35 +25,91 @@ fn names_key(why: Option<&CloseReason>, wanted: &str) -> bool {
 }
 
 #[test]
-fn large_reads_of_many_healthy_clients_wait_and_none_is_closed() {
+fn clients_that_do_not_read_hold_little_and_delay_no_other() {
     let mut s = server();
-    let links: Vec<_> = (0..100).map(|_| s.connect_stalled()).collect();
-    links.iter().for_each(|link| s.send(*link, &[get("/large")]));
-    s.sleep(1000);
-    assert!((LIMIT / 2..LIMIT + VALUE_BYTES).contains(&s.peer.front().buffered_output()));
-    for link in &links {
-        s.resume(*link);
-        assert!(s.peer.front().buffered_output() < LIMIT + VALUE_BYTES);
+    let (fast, paths): (_, Vec<_>) = (s.connect(), (0..100).map(|n| format!("/{n}")).collect());
+    paths.iter().for_each(|path| _ = s.ok(fast, create(path, &vec![7; VALUE_BYTES])));
+    let links: Vec<_> = paths.iter().map(|_| s.connect_stalled()).collect();
+    links.iter().zip(&paths).for_each(|(link, path)| s.send(*link, &vec![get(path); 3]));
+    s.sleep(3000);
+    assert!(s.peer.front().buffered_output() < LIMIT * 3 / 4);
+    assert!(s.ok(fast, get("/large")).len() > VALUE_BYTES);
+    assert!(s.ok(fast, Request::MultiRead(vec![get("/large"); 20])).len() > 20 * VALUE_BYTES);
+    for link in links {
+        s.resume(link);
+        assert_all_answered(&s.replies(link), 3);
     }
-    links.iter().for_each(|link| assert_all_answered(&s.replies(*link), 1));
     assert_eq!((s.closed.len(), s.peer.front().buffered_output()), (0, 0));
 }
 
 #[test]
-fn clients_that_do_not_read_are_closed_when_others_need_the_memory() {
+fn a_value_that_changes_while_it_is_sent_is_kept_once() {
+    let (old, delete) = (vec![7; VALUE_BYTES], Request::Delete { path: Some("/e".into()), version: -1 });
+    for change in [set("/e", &[8; 10]), delete.clone(), Request::Multi(vec![delete]), Request::CloseSession] {
+        let mut s = server();
+        let owner = s.connect();
+        s.ok(owner, create_request("/e", &old, 1));
+        let links: Vec<_> = (0..50).map(|_| s.connect_stalled()).collect();
+        links.iter().for_each(|link| s.send(*link, &[get("/e")]));
+        s.sleep(0);
+        let before = s.peer.front().buffered_output();
+        s.ok(owner, change);
+        assert_eq!(s.peer.front().buffered_output(), before + VALUE_BYTES);
+        for link in links {
+            s.resume(link);
+            assert!(s.replies(link)[0].body[4..][..VALUE_BYTES] == old);
+        }
+    }
+}
+
+#[test]
+fn old_values_are_bounded_and_the_reader_of_the_oldest_is_closed() {
     let mut s = server();
-    let stalled: Vec<_> = (0..16).map(|_| s.connect_stalled()).collect();
-    let (small, large) = (s.connect(), s.connect());
-    stalled.iter().for_each(|link| s.send(*link, &[get("/large")]));
-    s.sleep(3000);
-    assert!(s.closed.is_empty(), "no client is waiting");
-    s.ok(small, get("/"));
-    s.send(large, &[get("/large")]);
-    s.sleep(1900);
-    assert!(s.closed.is_empty() && s.replies(large).is_empty());
-    s.sleep(200);
-    assert_all_answered(&s.replies(large), 1);
-    assert!(s.closed.keys().eq(&stalled) && s.closed.values().all(|why| *why == CloseReason::TooSlow));
+    let (writer, mut links) = (s.connect(), Vec::new());
+    while s.closed.is_empty() {
+        links.push(s.connect_stalled());
+        s.send(links[links.len() - 1], &[get("/large")]);
+        s.ok(writer, set("/large", &vec![8; VALUE_BYTES]));
+        assert!(s.peer.front().buffered_output() <= 2 * LIMIT);
+    }
+    assert!(links.len() > LIMIT / VALUE_BYTES && s.closed.iter().eq([(&links[0], &CloseReason::TooSlow)]));
+}
+
+#[test]
+fn reads_behind_writes_stay_within_the_limit_when_many_commit_together() {
+    let (mut s, value) = (server(), vec![7; 50_000]);
+    let links: Vec<_> = (0..300).map(|_| s.connect()).collect();
+    s.ok(links[0], create("/v", &value));
+    s.stalled.extend(links.iter().map(|link| (*link, 0)));
+    let requests = [vec![set("/", b"")], vec![get("/v"); 15], vec![set("/", b"")]].concat();
+    links.iter().for_each(|link| s.send(*link, &requests));
+    s.sleep(0);
+    assert!(s.peer.front().buffered_output() < LIMIT);
+    for link in links {
+        s.resume(link);
+        assert_all_answered(&s.replies(link), 17);
+    }
+}
+
+#[test]
+fn memory_of_removed_watches_is_freed_when_the_tree_needs_it() {
+    let mut s = Server::new(|cfg| {
+        cfg.limits.memory.process_bytes = 8 * LIMIT as u64;
+        cfg.limits.memory.tree_bytes = 2 * LIMIT as u64;
+    });
+    let (gone, stays) = (s.connect(), s.connect());
+    s.ok(stays, Request::AddWatch { path: Some("/0".into()), mode: 0 });
+    for batch in 0..3 {
+        let exist = (0..50_000).map(|n| format!("/{batch}/{n}").into()).collect();
+        s.ok(gone, Request::SetWatches { seen: 0, data: Vec::new(), exist, child: Vec::new() });
+    }
+    s.disconnect(gone);
+    s.sleep(0);
+    let held = |s: &Server| s.peer.memory_account().unwrap().held;
+    assert!(held(&s) > LIMIT, "the free slots count");
+    (1..30).for_each(|n| _ = s.ok(stays, create(&format!("/{n}"), &vec![7; VALUE_BYTES])));
+    assert_eq!(s.peer.watches().count(), 2);
+    assert!(held(&s) < LIMIT, "{} bytes", held(&s));
 }
 
 #[test]

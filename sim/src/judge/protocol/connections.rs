@@ -47,7 +47,7 @@ rules! { P6 Connections;
     HeadIsHandled "head-is-handled" "the oldest request that a server has read is answered, or waits for the ensemble",
     ForwardOnce "forward-once" "a learner forwards writes in order and once per link, and an observer once per epoch",
     ActivityIsReported "activity-is-reported"
-        "a learner reports the sessions that were active, held or kept waiting in its next echo",
+        "a learner reports the sessions whose requests have run, or whose clients were heard, in its next echo",
     EnforcedAuth "enforced-auth" "with enforced authentication, exactly the clients that have authenticated are served",
     AuthVerdict "auth-verdict" "an auth request succeeds if its scheme is enabled and the connection has room for it",
     SaslStep "sasl-step" "a SASL step has the client's tokens, and one new nonce for the connection's only exchange",
@@ -56,7 +56,7 @@ rules! { P6 Connections;
     WaitHasCause "wait-has-cause" "a server stops reading from a connection only while something is in its way",
     ThrottledOp "throttled-op" "a request fails with ThrottledOp only after throttled_op_wait_time in the throttler",
     InFlightLimit "in-flight-limit" "the requests and bytes that a learner has in flight stay within their limits",
-    InputLimit "input-limit" "a server reads beyond a waiting request only in a hold or a long delay, and up to 1 MiB",
+    InputLimit "input-limit" "a server reads beyond a waiting request only in a hold, and up to 1 MiB",
     OutputLimit "output-limit" "a server handles no request of a client whose unsent output exceeds the limit",
     OutputTotal "output-total" "a server counts all unsent output, which stays within twice its limit plus one reply",
     SyncMemory "sync-memory" "a learner logs the transactions of a sync whenever they fill a batch",
@@ -235,7 +235,7 @@ impl Server {
                 self.on_client_bytes(link, bytes, ctx);
             }
             (Some(Port::Client), LinkEvent::Drained(bytes)) => {
-                self.conn(link).into_iter().for_each(|c| c.drain(*bytes, ctx))
+                self.conn(link).into_iter().for_each(|c| c.drain(*bytes))
             }
             (Some(Port::Client), LinkEvent::Proved { scheme, .. }) => {
                 self.conn(link).into_iter().for_each(|conn| conn.identity.prove(scheme));
@@ -275,7 +275,7 @@ impl Server {
             Action::Close { link, why } => self.on_close(*link, why, ctx),
             Action::FourLetter { link, .. } => _ = self.remove(*link),
             Action::Pause(link) | Action::Resume(link) => {
-                self.conn(*link).into_iter().for_each(|conn| conn.pause(matches!(action, Action::Pause(_)), ctx));
+                self.conn(*link).into_iter().for_each(|conn| conn.is_paused = matches!(action, Action::Pause(_)));
             }
             Action::Login(step) => self.on_login_step(step, ctx),
             Action::Event(event) => self.on_event(event, ctx),

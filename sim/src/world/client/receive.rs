@@ -54,6 +54,9 @@ impl Client {
         let oldest = self.connection.pending.front().map(|pending| pending.xid);
         match i32::try_from(whole_xid) {
             Ok(xid::EVENT) => self.event(&header, body, ctx),
+            Ok(xid::PING) if self.connection.pending.front().is_some_and(|pending| pending.pings_ahead == 0) => {
+                self.report_malformed("C1", &format!("the reply to a ping overtakes that to xid {oldest:?}"), ctx);
+            }
             Ok(xid::PING) => {
                 self.connection.pings = self.connection.pings.saturating_sub(1);
                 if self.connection.pending.front().is_some_and(|pending| pending.pings_ahead > 0) {

@@ -10,10 +10,11 @@ from concurrent.futures import ThreadPoolExecutor
 from ... import wire
 from ...ensemble import four_letter
 from ...harness import check, equal, until
+from ...parity.client import multi
 from .lab import MIB, Client, Lab, accepted
 from .table import case
 
-ADD_WATCH, OVER_BUDGET = 106, -8
+MULTI_READ, ADD_WATCH, OVER_BUDGET = 22, 106, -8
 CLOSING = "Closing connection with"
 
 
@@ -99,17 +100,17 @@ def unfinished_requests(lab: Lab, size: int) -> bool:
 
 @case("unread replies", "M/16", exact=False, memory=256 * MIB)
 def unread_replies(lab: Lab, size: int) -> bool:
-    """Many clients ask for a value of 7 MiB, and read nothing until all have asked."""
+    """Many clients ask for a multiRead of 7 MiB, and read nothing until all have asked."""
     lab.start({"jute.maxbuffer": 9 * MIB})
     lab.client().ok(wire.CREATE, wire.create("/a", bytes(7 * MIB)))
     clients = [slow_client(lab) for _ in range(size // (7 * MIB))]
     for client in clients:
-        client.send(wire.GET_DATA, wire.read("/a"))
+        client.send(MULTI_READ, multi([(wire.GET_DATA, wire.read("/a"))])[1])
     await_close(lab)
     return all(client.is_open() for client in clients)
 
 
-@case("unread events, each counted once", "M/8", exact=False, memory=128 * MIB)
+@case("unread events and overwritten values, each counted once", "M/8", exact=False, memory=128 * MIB)
 def unread_events(lab: Lab, size: int) -> bool:
     """A client does not read while a znode with a path of 32 KiB changes under its persistent watch."""
     path, writer, watcher = "/".ljust(32 << 10, "a"), lab.client(), slow_client(lab)

@@ -48,6 +48,8 @@ pub(crate) enum Kind {
     Widen,
     /// Each connection lists the children of [`WIDE`].
     Children,
+    /// Each connection alternates between writing and reading its own znode.
+    SetAndGet,
     /// Each connection alternates between changing and listing the children of [`WIDE`].
     ChangeAndList,
     /// Each connection writes [`MULTI`] znodes of its own in one transaction.
@@ -236,7 +238,8 @@ impl Load {
             connection.xid_sent += 1;
             let created;
             let request = match self.kind {
-                Kind::Get => Request::Get(&connection.path),
+                Kind::SetAndGet if connection.xid_sent % 2 == 0 => Request::Set(&connection.path, &VALUE),
+                Kind::Get | Kind::SetAndGet => Request::Get(&connection.path),
                 Kind::Set => Request::Set(&connection.path, &VALUE),
                 Kind::LargeSet => Request::Set(&connection.path, &LARGE_VALUE),
                 Kind::Create => {

@@ -23,11 +23,12 @@ pub(crate) fn get(setting: &BenchSettings) -> io::Result<Vec<Row>> {
     per_operation(setting, "get", Kind::Get, EnsembleOptions::STANDALONE, Threshold::OfOther(0.2))
 }
 
-/// Measures writes of 100 bytes and of 1 KiB on a standalone server.
+/// Measures writes of 100 bytes and of 1 KiB, and writes between reads, on a standalone server.
 pub(crate) fn set(setting: &BenchSettings) -> io::Result<Vec<Row>> {
     let shape = EnsembleOptions::STANDALONE;
     let mut rows = per_operation(setting, "set", Kind::Set, shape, Threshold::OfOther(0.1))?;
     rows.extend(per_operation(setting, "set of 1 KiB", Kind::LargeSet, shape, Threshold::OfOther(0.2))?);
+    rows.extend(per_operation(setting, "set and get in turn", Kind::SetAndGet, shape, Threshold::OfOther(0.2))?);
     Ok(rows)
 }
 

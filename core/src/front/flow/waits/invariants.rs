@@ -21,9 +21,6 @@ impl Lines {
             next.wait.and_then(Wait::line).is_none_or(|line| next.is_in_line[line as usize]),
             "a connection is in line for what it waits for"
         );
-        let lets_pings_pass = next.wait.is_some_and(Wait::lets_pings_pass);
-        invariant!(next.delayed_since.is_some() == lets_pings_pass, "a wait that lets pings pass is timed");
-        invariant!(!next.is_overtaken || lets_pings_pass, "pings overtake only a wait that lets them");
         invariant!(
             next.throttled_since.is_none()
                 || (next.wait.is_some_and(|wait| !wait.lasts()) && account.buffered.unparsed > 0),

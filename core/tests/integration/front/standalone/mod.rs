@@ -135,9 +135,11 @@ impl Standalone {
         self.zxid = self.zxid.next();
         let header = TxnHeader { session, cxid: 0, zxid: self.zxid, time: EPOCH, kind };
         let mut applied = Applied::default();
+        self.with_front(|front, ctx| front.keep_values(&header, txn, ctx));
         self.tree.apply(&header, txn, &mut applied);
         self.prepare = Preparer::new(&self.cfg, &self.tree);
         self.with_front(|front, ctx| front.applied(&header, txn, &applied, ctx));
+        self.with_front(Front::batch_applied);
         self.settle();
     }
 
@@ -292,6 +294,7 @@ impl Standalone {
         self.zxid = zxid;
         let (header, txn, digest) = decode_record(&record).expect("a prepared record must decode");
         let mut applied = Applied::default();
+        self.with_front(|front, ctx| front.keep_values(&header, &txn, ctx));
         self.tree.apply(&header, &txn, &mut applied);
         if let Some(digest) = digest {
             assert_eq!(digest.digest, self.tree.digest(), "digest of {txn:?}");
@@ -303,5 +306,6 @@ impl Standalone {
             self.tracker.remove(self.now().mono_ms, session);
         }
         self.with_front(|front, ctx| front.applied(&header, &txn, &applied, ctx));
+        self.with_front(Front::batch_applied);
     }
 }

@@ -83,10 +83,12 @@ impl Server {
             if conn.has_no_output() {
                 conn.check_head(&self.service, timers_at, awaits_move, ctx);
             }
+            let is_active =
+                std::mem::take(&mut conn.was_heard) || (before + 1..=conn.parsed).contains(&conn.activity_end);
             if self.service.is_learner() && !view.local && !self.has_echoed {
-                conn.is_report_due |= conn.is_renewed(before, timers_at, ctx) && !ctx.may_have_moved(conn);
+                conn.is_report_due |= is_active && !conn.may_be_ending(ctx) && !ctx.may_have_moved(conn);
             }
-            conn.idle.may_be_active |= before < conn.parsed || !unparsed.is_empty();
+            conn.idle.may_be_active |= before < conn.parsed;
             (conn.is_backed_up, conn.sent_only_reads) = (unsent > ctx.cfg.limits.client_output_bytes, true);
         }
         self.check_total_output(ctx);
@@ -117,11 +119,9 @@ impl Conn {
         if self.requests.back().is_none_or(|last| last.end <= self.parsed) {
             return;
         }
-        self.was_delayed = self.may_be_overtaken(ctx);
-        if self.paused_since.is_none() {
-            let waiting = self.requests.iter().find(|request| request.end > self.parsed).map_or(0, |r| r.end);
-            let ahead = self.received - waiting;
-            let may_read = (self.was_delayed || self.is_held) && ahead < READ_AHEAD_BYTES;
+        if !self.is_paused {
+            let ahead = self.received - self.parsed;
+            let may_read = self.is_held && ahead < READ_AHEAD_BYTES;
             // A connection that is being drained is paused when it next sends something.
             let holds = may_read || self.drained_from.is_some();
             ctx.require(Rule::InputLimit, self, holds, || format!("is read {ahead} bytes beyond a request that waits"));
@@ -163,22 +163,12 @@ impl Conn {
                 let holds = has_cause || self.may_be_ending(ctx);
                 ctx.require(Rule::WaitHasCause, self, holds, || format!("has {head:?} waiting on an idle server"));
             }
-            None if self.paused_since.is_some() => {
+            None if self.is_paused => {
                 let has_cause = self.received > self.parsed || self.may_be_ending(ctx);
                 ctx.require(Rule::WaitHasCause, self, has_cause, || "is paused without requests or output".into());
             }
             None => {}
         }
-    }
-
-    /// Returns whether the server must have renewed the session since it last reported it. It had parsed the input up
-    /// to `before` when this turn began.
-    fn is_renewed(&self, before: u64, timers_at: Option<Millis>, ctx: &Ctx<'_>) -> bool {
-        let was_active = !self.was_delayed && (before + 1..=self.parsed).contains(&self.activity_end);
-        // A client that does not read its output gets no help, and the others every third of their timeout.
-        let since = self.paused_since.map(|since| since.max(self.reported_at).max(self.idle.output_at));
-        let is_kept_waiting = timers_at.zip(since).is_some_and(|(now, since)| now - since > self.timeout / 3);
-        (was_active || (is_kept_waiting && self.has_no_output())) && !self.may_be_ending(ctx)
     }
 
     pub(super) fn check_limits_at_reply(&mut self, request: &Request, err: ErrorCode, ctx: &mut Ctx<'_>) {

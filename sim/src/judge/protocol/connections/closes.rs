@@ -20,12 +20,10 @@ pub(super) struct Idle {
     deadline: Bounds<Millis>,
     /// When the server's timers first ran after the deadline.
     overdue_at: Option<Millis>,
-    /// Whether something in this turn may have counted as activity: the client read output, or was kept waiting.
+    /// Whether something in this turn may have counted as activity: the client read output, or a request has run.
     pub(super) may_be_active: bool,
     /// A lower bound on the last activity of the session.
     pub(super) touched_at: Millis,
-    /// When the connection last had output.
-    pub(super) output_at: Millis,
 }
 
 /// Returns when a connection with this timeout is idle. Deadlines are rounded up to the end of an interval.
@@ -37,7 +35,7 @@ fn idle_at(timeout: Millis, ctx: &Ctx<'_>) -> Millis {
 impl Idle {
     pub(super) fn new(ctx: &Ctx<'_>) -> Self {
         let deadline = Bounds::exactly(idle_at(ctx.cfg.timing.sessionless_ms, ctx));
-        Self { deadline, overdue_at: None, may_be_active: false, touched_at: ctx.now, output_at: ctx.now }
+        Self { deadline, overdue_at: None, may_be_active: false, touched_at: ctx.now }
     }
 
     fn extend_to(&mut self, deadline: Millis) {
@@ -67,8 +65,7 @@ impl Conn {
 impl Server {
     pub(super) fn check_idle(&mut self, ctx: &mut Ctx<'_>) {
         for conn in self.conns.iter_mut().filter(|conn| !matches!(conn.stage, Stage::Foreign)) {
-            let may_be_active = std::mem::take(&mut conn.idle.may_be_active) || conn.paused_since.is_some();
-            if may_be_active && conn.is_open() {
+            if std::mem::take(&mut conn.idle.may_be_active) && conn.is_open() {
                 conn.idle.extend_to(idle_at(conn.timeout, ctx));
             } else if self.has_run_timers && conn.idle.deadline.high <= ctx.now {
                 let overdue = ctx.now - *conn.idle.overdue_at.get_or_insert(ctx.now);
@@ -115,8 +112,7 @@ impl Server {
     }
 
     fn explains_timeout(&self, conn: &Conn, ctx: &Ctx<'_>) -> bool {
-        let is_kept_waiting = conn.is_open() && conn.paused_since.is_some() && !conn.may_be_ending(ctx);
-        let is_idle = conn.idle.deadline.low <= ctx.now && !is_kept_waiting;
+        let is_idle = conn.idle.deadline.low <= ctx.now;
         let may_be_local = ctx.cfg.features.local_sessions || self.service.role == Some(Role::ReadOnly);
         let has_expired = may_be_local && conn.has_session() && conn.idle.touched_at + conn.timeout < ctx.now;
         let throttle = &ctx.cfg.limits.requests;

@@ -107,8 +107,8 @@ pub(super) struct Conn {
     pub(super) parsed: u64,
     /// The end of the newest request that counts as activity of the session.
     pub(super) activity_end: u64,
-    /// Whether a request has ever waited long enough for pings to overtake it.
-    pub(super) was_delayed: bool,
+    /// Whether bytes have arrived in this turn while reading was paused.
+    pub(super) was_heard: bool,
     /// When a write last got its reply without having been forwarded.
     pub(super) answered_unforwarded_at: Option<Millis>,
     /// The bytes of the last frame that the server has yet to send.
@@ -118,12 +118,11 @@ pub(super) struct Conn {
     pub(super) is_backed_up: bool,
     /// Whether the server has sent nothing but replies to plain reads in this turn.
     pub(super) sent_only_reads: bool,
-    pub(super) paused_since: Option<Millis>,
+    pub(super) is_paused: bool,
     pub(super) idle: Idle,
     /// Whether it has got a reply after which the connection must be closed.
     pub(super) is_finished: bool,
-    /// When an echo last named the session, and whether the next one must.
-    pub(super) reported_at: Millis,
+    /// Whether the next echo must name the session.
     pub(super) is_report_due: bool,
     /// The end of the input that was parsed before a drain, if the server may be draining this connection.
     pub(super) drained_from: Option<Bounds<u64>>,
@@ -162,16 +161,15 @@ impl Conn {
             received: 0,
             parsed: 0,
             activity_end: 0,
-            was_delayed: false,
+            was_heard: false,
             answered_unforwarded_at: None,
             frame_left: 0,
             undrained: 0,
             is_backed_up: false,
             sent_only_reads: true,
-            paused_since: None,
+            is_paused: false,
             idle: Idle::new(ctx),
             is_finished: false,
-            reported_at: ctx.now,
             is_report_due: false,
             drained_from: None,
             may_need_password: false,
@@ -208,15 +206,9 @@ impl Conn {
         self.drained_from.is_some() || self.has_provoked_close(ctx) || ctx.session(self).is_closing
     }
 
-    pub(super) fn drain(&mut self, bytes: usize, ctx: &Ctx<'_>) {
+    pub(super) const fn drain(&mut self, bytes: usize) {
         self.undrained = self.undrained.saturating_sub(bytes);
-        self.is_backed_up = false;
-        (self.idle.may_be_active, self.idle.output_at) = (true, ctx.now);
-    }
-
-    pub(super) fn pause(&mut self, is_paused: bool, ctx: &Ctx<'_>) {
-        self.paused_since = is_paused.then_some(ctx.now);
-        self.idle.may_be_active = true;
+        (self.is_backed_up, self.idle.may_be_active) = (false, true);
     }
 
     pub(super) fn read_xid(&self, r: &mut Reader<'_>) -> Option<i64> {
@@ -271,6 +263,7 @@ impl Server {
         let conn = &mut self.conns[at];
         conn.received += bytes.len() as u64;
         conn.note_activity(ctx);
+        conn.was_heard |= conn.is_paused && conn.is_open() && !conn.is_held && conn.identity.meets_enforced(ctx.cfg);
         let mut joined = std::mem::take(&mut conn.partial);
         let mut input = bytes;
         if joined.is_empty() {

@@ -198,7 +198,7 @@ impl Server {
             let has_tree = is_complete && has_members && !conn.has_lost_tree && !conn.has_moved();
             let is_safe = service.has_begun && service.has_every_move(served) && has_tree && !is_relayed;
             ctx.require(Rule::KeepIsSafe, conn, is_safe, || format!("is kept from epoch {served:?} with {service:?}"));
-            (conn.served_epoch, conn.idle.output_at) = (service.served_epoch(), ctx.now);
+            conn.served_epoch = service.served_epoch();
             conn.requests.iter_mut().for_each(|request| request.is_forwarded = false);
             let is_global = ctx.peer.tree().sessions().contains_key(&conn.session);
             let has_spoken = conn.received > conn.received_before_hold;

@@ -35,7 +35,6 @@ impl Server {
                         let may_send = is_ping && ctx.may_answer_held_pings();
                         ctx.require(Rule::HoldIsSilent, conn, may_send, || "gets a frame".into());
                     }
-                    conn.was_delayed |= is_held && is_ping;
                     conn.on_frame(frame, self.service.is_draining, ctx);
                 }
             }
@@ -82,9 +81,6 @@ impl Server {
             if std::mem::take(&mut conn.is_report_due) {
                 ctx.require(Rule::ActivityIsReported, conn, is_named, || "is missing from an echo".into());
             }
-            if is_named {
-                conn.reported_at = ctx.now;
-            }
         }
     }
 }
@@ -101,13 +97,8 @@ impl Conn {
             self.sent_only_reads = false;
             return;
         }
-        self.was_delayed |= is_ping && self.may_be_overtaken(ctx);
-        let at = self.requests.iter().position(|request| (request.op == op::PING) == is_ping);
-        let request = at.and_then(|at| self.requests.remove(at));
-        let may_wait_long = !ctx.cfg.limits.fairness.rate_limits.is_empty() || self.own_move.high > Zxid::ZERO;
-        let may_overtake = self.was_delayed && !self.is_held && may_wait_long;
-        let is_next =
-            request.as_ref().is_some_and(|r| if is_ping { at == Some(0) || may_overtake } else { r.xid == xid });
+        let request = self.requests.pop_front();
+        let is_next = request.as_ref().is_some_and(|r| if is_ping { r.op == op::PING } else { r.xid == xid });
         ctx.require(Rule::ReplyInOrder, self, is_next, || format!("gets a reply with xid {xid} for {request:?}"));
         let Some(request) = request else { return };
         self.check_authentication(&request, err, r.rest(), ctx);
@@ -127,12 +118,6 @@ impl Conn {
         if !request.authenticates() {
             self.idle.touched_at = request.arrived;
         }
-    }
-
-    /// Returns whether a request of this connection has waited long enough for pings to pass it.
-    pub(super) fn may_be_overtaken(&self, ctx: &Ctx<'_>) -> bool {
-        let waiting = self.requests.iter().find(|request| request.end > self.parsed);
-        self.was_delayed || waiting.is_some_and(|request| ctx.now - request.arrived >= self.timeout / 24)
     }
 
     /// Checks that a request which is answered or forwarded did not follow a drain or a move of the session.

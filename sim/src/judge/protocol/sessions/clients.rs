@@ -123,9 +123,7 @@ impl Clients {
         let conn = self.connections.get_mut(&link)?;
         if conn.stage == Stage::Live {
             let is_reply = int_at(bytes, 4).is_some_and(|xid| self.request == Some((link, xid)));
-            // A ping that overtakes a waiting request is answered before it is parsed.
-            let is_parsed = || cx.peer.front().open().any(|(open, held)| open == link && held.is_empty());
-            if is_reply && int_at(bytes, 16) == Some(0) && is_parsed() {
+            if is_reply && int_at(bytes, 16) == Some(0) && !cx.peer.front().is_holding() {
                 self.active.extend(conn.session.map(|session| (session, conn.timeout)));
             }
             return None;

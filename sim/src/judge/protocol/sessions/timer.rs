@@ -1,6 +1,6 @@
 //! The bounds of a session's expiry time (docs/protocol/client.md 2.3).
 //!
-//! The monitor cannot see every touch, because a server also counts a client as active while it keeps it waiting. A
+//! The monitor cannot see every touch, because a server also hears a client whose requests wait. A
 //! touch that is certain sets both bounds, and one that is possible widens them.
 
 use quorate_core::ids::Millis;
