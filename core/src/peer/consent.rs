@@ -281,9 +281,11 @@ impl Peer {
         } else if self.replica.awaited_server().is_some() {
             let had_other_members = self.doubt().is_some() || !self.bypassed().is_empty();
             self.consent.rivals.clear();
-            if let Some(lines) = self.consent.lines.clone().filter(|_| had_other_members) {
-                // The stored members were set aside with their history.
-                self.observe(Fact::Joined(lines.with_version(0)), out);
+            // The stored members were set aside with their history, and so was the version of any list.
+            let own = self.membership.active().filter(|own| own.version > 0 && self.joining.is_none());
+            plant!(self.replica.cfg.mutants, AbandonedVersionStays => let own = None);
+            if let Some(list) = self.consent.lines.as_ref().filter(|_| had_other_members).or(own) {
+                self.observe(Fact::Joined(list.with_version(0)), out);
             }
         }
     }
