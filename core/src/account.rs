@@ -123,6 +123,8 @@ pub(crate) struct Rooms {
     pub(crate) replies: usize,
     /// The replies and events at which a connection is closed.
     pub(crate) overflow: usize,
+    /// The overwritten values that slow readers may hold beyond that.
+    pub(crate) old_values: usize,
     /// The size above which a reply is a large one. Any other fits into the floor of the replies.
     pub(crate) large_reply: usize,
     /// The results of one read. More can never fit.
@@ -188,11 +190,13 @@ impl Account {
         certain[Holder::Sockets] = 0;
         let overflow = self.room(Holder::Replies, &certain).saturating_add(OVERFLOW_UNITS * self.unit);
         let replies = room(Holder::Replies).min(output);
+        let is_automatic = self.size < usize::MAX && limits.fairness.output_bytes == 0;
         let list = (replies / 4).clamp(self.unit, LIST_UNITS * self.unit);
         Rooms {
             requests: room(Holder::Requests).min(limits.total_input()),
             replies,
             overflow: overflow.min(output.saturating_mul(2)),
+            old_values: if is_automatic { overflow.saturating_sub(output.saturating_mul(2)) / 2 } else { 0 },
             large_reply: (Holder::Replies.floor() * self.unit / 2).min(output / 4),
             // The knob makes reads wait, but fails none.
             results: if self.unit == UNIT_BYTES { results } else { limits.max_results() },

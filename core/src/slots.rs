@@ -23,6 +23,12 @@ pub(crate) struct Slots<T> {
     taken: u32,
 }
 
+impl<T> Default for Slots<T> {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl<T> Slots<T> {
     pub(crate) const fn new() -> Self {
         Self { slots: Vec::new(), next: 0, taken: 0 }

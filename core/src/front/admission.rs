@@ -92,7 +92,7 @@ impl Front {
         match access {
             Some(Access::Read) if code != op::SYNC => self.admit_read(slot, code, body, work, ctx)?,
             // Without pipelining, the watchers catch up, and yet the slowest of them cannot stop any writer.
-            Some(Access::Write) if has_pending && self.flow.output.is_event_backlog(self.log.bytes()) => {
+            Some(Access::Write) if has_pending && self.log.is_backlog(self.rooms()) => {
                 return Err(Wait::Replies);
             }
             Some(Access::Write) if code == op::MULTI => self.flow.in_flight.admit_multi(body.len(), has_pending)?,

@@ -66,6 +66,9 @@ impl Front {
             self.stats.fired[change.kind as usize - 1].add(fired.count as i64);
             frame.clear();
             encode_event(change.kind, &change.path, zxid, &mut frame);
+            if !fired.crowds.is_empty() && self.log.ends_batch(&fired.crowds) {
+                self.on_batch_applied(ctx);
+            }
             let mut stored = None;
             for link in &fired.links {
                 let Some(slot) = self.slot(*link) else { continue };

@@ -32,7 +32,11 @@ impl Front {
             timeout = timeout.min(conn.account.stall_timeout(conn.timeout.into()));
         }
         for slot in self.conns.iter().map(|(slot, _)| slot).collect::<Vec<_>>() {
-            if let Some(reason) = self.flow.reason_to_evict(&self.conns[slot].account, timeout) {
+            let conn = &self.conns[slot];
+            let why =
+                "a request has waited for memory for half of the session timeout (quorate.fairness.maxInputBytes)";
+            let cut_off = conn.account.is_cut_off(conn.timeout.into()).then_some(CloseReason::timeout(why));
+            if let Some(reason) = self.flow.reason_to_evict(&conn.account, timeout).or(cut_off) {
                 self.evict(slot, reason, ctx);
             }
         }
@@ -41,7 +45,7 @@ impl Front {
     /// Returns the connection to close because output that cannot wait has exceeded its room. Such output is
     /// watch events, values that change while they are sent, and replies that are larger than expected.
     pub(super) fn overflowing_connection(&self) -> Option<usize> {
-        let (output, events) = (&self.flow.output, self.log.counted_bytes());
+        let (output, events) = (&self.flow.output, self.log.counted_bytes(self.rooms()));
         if !output.is_overflowing(events) {
             return None;
         }

@@ -213,12 +213,14 @@ impl<'a> ReadContext<'a> {
         Ok(())
     }
 
-    /// Executes a getData except for its reply, if it succeeds and only a transaction can change the value.
+    /// Executes a getData except for its reply, if it succeeds and only a transaction that names its path can change it.
     #[inline]
     pub(crate) fn stored_value<'b>(&mut self, code: i32, body: &'b [u8]) -> Option<(JStr<'b>, NodeRef<'a>)> {
         let request = (code == op::GET_DATA).then(|| Request::decode_as(Opcode::Read(ReadOp::GetData), body))?;
         let Ok(Request::GetData { path: Some(path), watch }) = request else { return None };
-        if *path == *CONFIG_NODE || path.starts_with("/zookeeper/quota/") || keeper::is_announcement(&path) {
+        // No transaction names these paths when their values change. The empty one is another name of the root.
+        let is_unnamed = path.is_empty() || *path == *CONFIG_NODE || path.starts_with("/zookeeper/quota/");
+        if is_unnamed || keeper::is_announcement(&path) {
             return None;
         }
         let node = self.tree.node(&path).filter(|node| self.allowed(node, perm::READ))?;

@@ -25,7 +25,9 @@ impl DataTree {
     #[must_use]
     pub fn memory_estimate(&self) -> u64 {
         // The configuration's text is left out, because `bytes` has it only from a reconfiguration to the next term.
-        let config = self.find(CONFIG_NODE).map_or(0, |id| self.nodes.get(id).data_len());
+        // During a load, the index may or may not have that znode yet.
+        let config = self.find(CONFIG_NODE).filter(|_| self.loading.is_none());
+        let config = config.map_or(0, |id| self.nodes.get(id).data_len());
         self.estimate_with_configuration() - config as u64
     }
 

@@ -271,7 +271,7 @@ fn a_client_that_does_not_read_is_not_read_from() {
     clients.send(link, &frames);
     let view = clients.view(link);
     assert!(!view.reading && clients.paused(link));
-    assert!(view.undrained > limit && view.undrained < limit + 600_000, "{view:?}");
+    assert!(view.undrained < limit, "{view:?}");
     // Once the client reads again, it receives every reply.
     clients.reading = true;
     let mut received = clients.received(link);
@@ -298,11 +298,13 @@ fn write_after_a_large_reply_runs_once_the_reply_has_drained() {
         get_data("/long").encode(1, &mut frames);
         Request::SetData { path: Some("/long".into()), data: None, version: -1 }.encode(2, &mut frames);
         clients.send(link, &frames);
-        let reply = clients.received(link);
-        assert_eq!(xids(&reply), [1], "the write must wait until the reply has drained");
-        clients.cluster.drained(link, reply.len());
+        let mut received = clients.received(link);
+        assert_eq!(clients.view(link).stats.last_cxid, 1, "the write must wait until the reply has drained");
+        clients.reading = true;
+        clients.cluster.drained(link, received.len());
         clients.settle();
-        assert_eq!(xids(&clients.received(link)), [2], "ensemble: {ensemble}");
+        received.extend(clients.received(link));
+        assert_eq!(xids(&received), [1, 2], "ensemble: {ensemble}");
     }
 }
 

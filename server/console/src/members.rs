@@ -120,7 +120,9 @@ impl Shared {
         response_max: u64,
     ) -> ApiResult<Vec<(Sid, T)>> {
         let ask = |member: &Member| {
-            commands.iter().find_map(|name| Some((member.sid, self.command_of(member, name, login, response_max)?)))
+            let ask = |login| commands.iter().find_map(|name| self.command_of(member, name, login, response_max));
+            // A member without TLS gets no password, and still reports what anyone may see.
+            Some((member.sid, ask(login).or_else(|| login.and_then(|_| ask(None)))?))
         };
         Ok(in_parallel(&self.others()?, ask).into_iter().flatten().collect())
     }

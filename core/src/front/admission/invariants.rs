@@ -41,7 +41,7 @@ impl Front {
             let awaits_move_record = |slot: usize| self.conns[slot].awaits_move_record(self.moves_committed);
             self.flow.check_waiters(&accounts, awaits_move_record, cfg)?;
         }
-        self.flow.check_invariants(&accounts, self.log.counted_bytes())
+        self.flow.check_invariants(&accounts, self.log.counted_bytes(self.rooms()))
     }
 
     fn check_wait(&self, conn: &Conn, cfg: &PeerConfig) -> Checked {

@@ -38,7 +38,6 @@ inputs! {
     pub fn tick() => on_tick;
     pub(crate) fn give_turn() => on_give_turn;
     pub fn applied(header: &TxnHeader, txn: &Txn<'_>, applied: &Applied) => on_applied;
-    pub fn keep_values(header: &TxnHeader, txn: &Txn<'_>) => on_keep_values;
     pub fn batch_applied() => on_batch_applied;
     pub fn synced(link: LinkId) => on_synced;
     pub(crate) fn synced_oldest() => on_synced_oldest;

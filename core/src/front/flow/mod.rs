@@ -77,6 +77,8 @@ pub(crate) struct Account {
     reading: Progress,
     /// The client's progress in sending a large request.
     sending: Progress,
+    /// The time for which nothing has arrived while the next request waits for memory.
+    contact: Progress,
 }
 
 impl Account {

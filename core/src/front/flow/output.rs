@@ -248,11 +248,6 @@ impl OutputMemory {
         self.expected() <= self.rooms.results_now
     }
 
-    /// Returns whether this many bytes of unread events and old values come near the point at which a watcher is closed.
-    pub(crate) const fn is_event_backlog(&self, events: usize) -> bool {
-        events / 3 > self.rooms.overflow / 4
-    }
-
     /// Returns whether the output and this many bytes of events exceed what may be held at all.
     pub(crate) fn is_overflowing(&self, events: usize) -> bool {
         self.counted_bytes() + events > self.rooms.overflow

@@ -47,6 +47,13 @@ impl Account {
     /// Records that `bytes` bytes have arrived from the client.
     pub(crate) fn note_received(&mut self, bytes: usize) {
         self.sending.add(bytes);
+        self.contact.reset();
+    }
+
+    /// Returns whether the client must reconnect to keep its session, because it has not been heard while its request
+    /// waits. Once the socket's buffer is full, nothing can arrive from a live client either.
+    pub(crate) fn is_cut_off(&self, session_timeout: Millis) -> bool {
+        session_timeout > 0 && self.contact.stalled_ms >= (session_timeout / 2).max(MIN_STALL_MS)
     }
 
     /// Returns for how many ms a client with this session timeout can wait for others that make no progress.
@@ -67,8 +74,8 @@ impl Flow {
         if self.stall_check_at.is_none() && self.is_memory_needed() {
             self.stall_check_at = Some(now + CHECK_INTERVAL_MS);
             for (_, conn) in conns.iter_mut() {
-                conn.as_mut().reading.reset();
-                conn.as_mut().sending.reset();
+                let Account { reading, sending, contact, .. } = conn.as_mut();
+                [reading, sending, contact].into_iter().for_each(Progress::reset);
             }
         }
     }
@@ -86,6 +93,7 @@ impl Flow {
     pub(crate) fn check_progress(&self, account: &mut Account, has_output: bool, may_send: bool) {
         account.reading.check(has_output);
         account.sending.check(may_send && self.input.missing_bytes(account) > 0);
+        account.contact.check(account.wait() == Some(Wait::RequestMemory));
     }
 
     /// Returns why a connection must be closed, if it has stalled for `timeout` ms and holds memory that others need.

@@ -21,6 +21,8 @@ use crate::wire::records::perm;
 
 /// The memory of a block besides its ACL, in bytes.
 const BLOCK_BYTES: usize = 64;
+/// A batch ends before a member would skip more blocks in a row, so that its work follows its own events.
+const MAX_SKIPPED_BLOCKS: usize = 4;
 
 /// Consecutive events of a chunk that are for the same watchers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -45,6 +47,8 @@ impl Log {
         };
         let run = self.append(Sequence::Crowds, frame, overhead);
         let blocks = &mut self.chunks[run.chunk as usize].blocks;
+        self.fresh_blocks += usize::from(!blocks.last().is_some_and(is_alike));
+        self.fresh_crowds.extend(crowds.iter().map(|crowd| (*crowd, self.fresh_blocks)));
         match blocks.last_mut() {
             Some(last) if is_alike(last) => last.end = run.end,
             _ => blocks.push(Block { end: run.end, crowds: crowds.into(), acl: acl.clone() }),
@@ -58,6 +62,12 @@ impl Log {
         }
     }
 
+    /// Returns whether an event for these crowds belongs in another batch; see [`MAX_SKIPPED_BLOCKS`].
+    pub(in crate::front) fn ends_batch(&self, crowds: &[Crowd]) -> bool {
+        let skipped = |crowd| self.fresh_blocks - self.fresh_crowds.get(crowd).unwrap_or(&0);
+        crowds.iter().chain(self.fresh_crowds.keys()).any(|crowd| skipped(crowd) >= MAX_SKIPPED_BLOCKS)
+    }
+
     fn end_of(&self, run: &Run) -> Cursor {
         (self.chunks[run.chunk as usize].number, run.end)
     }
@@ -66,12 +76,6 @@ impl Log {
     pub(in crate::front) fn skip_fresh(&self, cursor: &mut Cursor) {
         *cursor = self.fresh.last().map_or(*cursor, |run| self.end_of(run));
     }
-
-    /// Returns the blocks that have a part in a run.
-    fn blocks_from(&self, run: Run) -> &[Block] {
-        let blocks = &self.chunks[run.chunk as usize].blocks;
-        &blocks[blocks.partition_point(|block| block.end <= run.start)..]
-    }
 }
 
 impl Conn {
@@ -79,7 +83,8 @@ impl Conn {
     /// if there are any, and the unfiltered rest. `ids` is the number of identities that it had at their time.
     pub(super) fn filter(&mut self, run: Run, ids: u16, log: &mut Log, ctx: &FrontCtx<'_>) -> Option<Run> {
         let (mut start, mut found) = (run.start, None);
-        for block in log.blocks_from(run) {
+        let blocks = &log.chunks[run.chunk as usize].blocks;
+        for block in &blocks[blocks.partition_point(|block| block.end <= run.start)..] {
             let part = Run { start, end: block.end.min(run.end), ..run };
             let may_read = || ctx.tree.permits(&block.acl, perm::READ, &self.ids[..ids.into()], &ctx.cfg.features.auth);
             start = part.end;
@@ -122,12 +127,10 @@ impl Front {
 
     /// Passes the new events on to the members of their crowds. This must follow each batch of transactions.
     pub(in crate::front) fn on_batch_applied(&mut self, ctx: &mut FrontCtx<'_>) {
-        let blocks = self.log.fresh.iter().flat_map(|run| self.log.blocks_from(*run));
-        let mut crowds: Vec<Crowd> = blocks.flat_map(|block| &block.crowds).copied().collect();
-        crowds.sort_unstable();
-        crowds.dedup();
-        plant!(ctx.cfg.mutants, OnlyOneCrowdIsWoken => crowds.truncate(1));
-        for link in crowds.into_iter().flat_map(|crowd| ctx.watches.members(crowd)).collect::<Vec<_>>() {
+        let crowds = core::mem::take(&mut self.log.fresh_crowds);
+        self.log.fresh_blocks = 0;
+        plant!(ctx.cfg.mutants, OnlyOneCrowdIsWoken => let crowds = crowds.into_iter().take(1).collect());
+        for link in crowds.into_keys().flat_map(|crowd| ctx.watches.members(crowd)).collect::<Vec<_>>() {
             if let Some(slot) = self.slot(link) {
                 self.catch_up(slot, ctx);
             }

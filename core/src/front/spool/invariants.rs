@@ -38,6 +38,7 @@ impl Front {
             bytes += chunk.held + users * SEGMENT_BYTES;
         }
         invariant!(log.bytes() == bytes, "the memory of the log is counted");
+        invariant!(log.values.keys().all(|path| path.starts_with('/')), "a value has the path that changes it");
         invariant!(log.fresh.is_empty(), "crowds are woken after each batch");
         Ok(())
     }

@@ -7,9 +7,11 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::crowds::Block;
+use crate::account::Rooms;
 use crate::front::size::Size;
 use crate::knob::Knobs;
 use crate::slots::Slots;
+use crate::watch::Crowd;
 
 /// The largest unit in which the memory of events is allocated and freed, in bytes.
 const CHUNK_BYTES: Size = Size { usual: 32 << 10, tiny: 128 };
@@ -37,6 +39,8 @@ pub(super) struct Chunk {
     pub(super) blocks: Vec<Block>,
     /// The znode whose value the chunk stands for, for as long as the tree has that value.
     pub(super) path: Option<Box<str>>,
+    /// Whether the bytes are a value that was overwritten.
+    is_value: bool,
     /// The memory that is counted for the chunk, in bytes.
     pub(super) held: usize,
     /// The number of runs that refer to the chunk.
@@ -55,7 +59,7 @@ pub(super) enum Sequence {
 }
 
 /// The chunks that spools refer to.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(in crate::front) struct Log {
     pub(super) chunks: Slots<Chunk>,
     chunk_bytes: usize,
@@ -66,8 +70,13 @@ pub(in crate::front) struct Log {
     pub(super) values: BTreeMap<Box<str>, usize>,
     /// The events for crowds that have not been woken yet, in order.
     pub(super) fresh: Vec<Run>,
+    /// The number of their blocks, and that of the last block for each of their crowds.
+    pub(super) fresh_blocks: usize,
+    pub(super) fresh_crowds: BTreeMap<Crowd, usize>,
     /// The memory of the chunks and of the runs.
     bytes: usize,
+    /// The part of it that is overwritten values.
+    value_bytes: usize,
     /// The bytes of events that the current transaction has added.
     txn_bytes: usize,
     /// The most that one transaction has added since the log was empty.
@@ -77,17 +86,7 @@ pub(in crate::front) struct Log {
 impl Log {
     /// Creates a log whose chunks are small in relation to this limit on output.
     pub(in crate::front) fn new(limit: usize, knobs: Knobs) -> Self {
-        Self {
-            chunks: Slots::new(),
-            chunk_bytes: CHUNK_BYTES.get(knobs).min(limit / 16),
-            chunks_filled: 0,
-            open: [None; 3],
-            values: BTreeMap::new(),
-            fresh: Vec::new(),
-            bytes: 0,
-            txn_bytes: 0,
-            largest_txn_bytes: 0,
-        }
+        Self { chunk_bytes: CHUNK_BYTES.get(knobs).min(limit / 16), ..Self::default() }
     }
 
     pub(in crate::front) const fn bytes(&self) -> usize {
@@ -96,8 +95,13 @@ impl Log {
 
     /// Returns the memory that counts towards the limit on output. No client can read during a transaction, so the
     /// events of one may exceed it.
-    pub(in crate::front) const fn counted_bytes(&self) -> usize {
-        self.bytes.saturating_sub(self.largest_txn_bytes)
+    pub(in crate::front) fn counted_bytes(&self, rooms: &Rooms) -> usize {
+        self.bytes.saturating_sub(self.largest_txn_bytes + self.value_bytes.min(rooms.old_values))
+    }
+
+    /// Returns whether the memory comes near the point at which a client is closed.
+    pub(in crate::front) fn is_backlog(&self, rooms: &Rooms) -> bool {
+        (self.bytes - self.value_bytes.min(rooms.old_values)) / 3 > rooms.overflow / 4
     }
 
     pub(in crate::front) const fn begin_transaction(&mut self) {
@@ -137,7 +141,8 @@ impl Log {
         if let Some(at) = self.values.remove(path) {
             self.chunks_filled += 1;
             let chunk = &mut self.chunks[at];
-            (chunk.bytes, chunk.path, chunk.number) = (value.into(), None, self.chunks_filled);
+            (chunk.bytes, chunk.path, chunk.number, chunk.is_value) = (value.into(), None, self.chunks_filled, true);
+            self.value_bytes += value.len();
             self.count(at, value.len());
         }
     }
@@ -160,6 +165,7 @@ impl Log {
         if self.chunks[at].users == 0 {
             let chunk = self.chunks.remove(at);
             self.bytes -= chunk.held;
+            self.value_bytes -= if chunk.is_value { chunk.bytes.len() } else { 0 };
             chunk.path.and_then(|path| self.values.remove(&path));
             self.open = self.open.map(|open| open.filter(|open| *open != at));
         }

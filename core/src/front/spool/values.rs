@@ -39,8 +39,9 @@ impl Front {
         !self.log.values.is_empty()
     }
 
-    /// Copies the values that are being sent, and that this transaction is about to change.
-    pub(in crate::front) fn on_keep_values(&mut self, header: &TxnHeader, txn: &Txn<'_>, ctx: &mut FrontCtx<'_>) {
+    /// Copies the values that are being sent, and that this transaction is about to change. It resumes no connection,
+    /// because a read could refer to such a value again.
+    pub fn keep_values(&mut self, header: &TxnHeader, txn: &Txn<'_>, ctx: &mut FrontCtx<'_>) {
         plant!(ctx.cfg.mutants, OverwrittenValueIsNotKept => return);
         let (tree, values) = (ctx.tree, &self.log.values);
         let paths: Vec<Box<str>> = if let Txn::CloseSession { .. } = txn {

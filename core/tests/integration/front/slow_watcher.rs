@@ -39,11 +39,6 @@ fn frames(mut bytes: &[u8]) -> usize {
     count
 }
 
-/// Reads until the server has sent everything, and returns the number of frames.
-fn read_all(server: &mut Standalone, link: LinkId) -> usize {
-    std::iter::repeat_with(|| frames(&server.take_sent(link))).take_while(|count| *count > 0).sum()
-}
-
 fn watch(server: &mut Standalone, link: LinkId) {
     let request = Request::AddWatch { path: Some("/".into()), mode: 1 };
     assert_eq!(call(server, link, &request), 1);
@@ -88,7 +83,7 @@ fn large_reply_does_not_close_the_connection() {
     s.bytes(slow, &bytes);
     (0..10).for_each(|_| set(&mut s, writer));
     assert!(!s.is_closed(slow), "a large reply must not count towards the event backlog");
-    assert_eq!(read_all(&mut s, slow), 11);
+    assert_eq!(frames(&s.take_all(slow)), 11);
 }
 
 #[test]
@@ -107,11 +102,11 @@ fn watchers_share_their_backlog_and_the_one_furthest_behind_is_closed() {
     }
     assert!(s.is_closed(watchers[3]) && sets > 100, "closed after {sets} writes");
     for link in others {
-        assert_eq!((read_all(&mut s, link), s.is_closed(link)), (sets, false));
+        assert_eq!((frames(&s.take_all(link)), s.is_closed(link)), (sets, false));
     }
 }
 
-/// The server reads nothing, not even pings, from a client with too much unread output, so reading output must count as
+/// A client with too much unread output is not read from, and may be unable to send. Reading output must then count as
 /// activity.
 #[test]
 fn reading_output_keeps_the_session_alive() {
@@ -122,7 +117,7 @@ fn reading_output_keeps_the_session_alive() {
         (0..40).for_each(|_| set(&mut s, writer));
         s.sleep(4000);
         assert!(!s.is_closed(slow), "the session must stay alive while the client reads");
-        assert!(s.take_sent(slow).len() > OUTPUT_LIMIT);
+        assert!(s.take_all(slow).len() > OUTPUT_LIMIT);
     }
     s.sleep(30_000);
     assert!(s.is_closed(slow), "the session must expire after the client stops reading");

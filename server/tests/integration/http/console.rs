@@ -218,7 +218,9 @@ fn admin_actions_need_an_administrator() {
     let all = sessions("");
     let own = all["sessions"].as_array().unwrap().iter().find(|s| s["owned"] == 1).unwrap().clone();
     let id = own["id"].as_str().unwrap().to_owned();
-    assert_eq!((&own["paths"][0], &own["connection"]["user"]), (&"/mine".into(), &"".into()), "{own}");
+    assert_eq!((&own["paths"][0], &own["connection"]["user"]), (&"/mine".into(), &Value::Null), "{own}");
+    let named = sessions(OPS);
+    assert!(named["sessions"].as_array().unwrap().iter().any(|s| s["connection"]["user"] == ""), "{named}");
     let close = |id: &str, headers: &str| api(&server, "DELETE", &format!("sessions?id={id}"), headers, "");
     assert_eq!(close(&id, "").0, 401);
     assert_eq!((close("0x77", OPS).0, close("none", OPS).0), (404, 400));

@@ -74,6 +74,23 @@ fn clients_that_stop_within_a_request_are_closed_only_when_others_need_the_memor
 }
 
 #[test]
+fn a_client_that_cannot_be_heard_while_it_waits_is_closed_in_time_to_reconnect() {
+    let (mut s, frame) = (server(), large_writes(1));
+    let mut slow: Vec<_> = (0..LIMIT / frame.len()).map(|_| (s.connect(), frame.chunks(8 << 10))).collect();
+    let (heard, blocked) = (s.connect(), s.connect());
+    for waited in (0..TIMEOUT_MS * 2 / 3).step_by(250) {
+        slow.iter_mut().for_each(|(link, pieces)| s.read_from(*link, &mut pieces.next().unwrap()));
+        if waited == 0 {
+            [heard, blocked].into_iter().for_each(|link| s.read_from(link, &mut &frame[..]));
+        }
+        s.ping(heard);
+        assert!(waited >= TIMEOUT_MS / 2 || s.closed.is_empty());
+        s.sleep(250);
+    }
+    assert!(s.paused.contains(&heard) && s.closed.keys().eq([&blocked]), "{:?}", s.closed);
+}
+
+#[test]
 fn more_writes_are_let_in_while_the_log_is_slow() {
     let in_flight_after_fsync_of = |ms| {
         let mut s = Server::new(|cfg| {

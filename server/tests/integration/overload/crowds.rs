@@ -63,3 +63,20 @@ fn a_transaction_is_stored_once_for_all_watchers() {
         assert_eq!(s.frames(link).len(), 10_000);
     }
 }
+
+#[test]
+fn a_member_is_not_given_the_events_of_many_other_crowds() {
+    let mut s = Server::new(|_| {});
+    let (writer, paths): (_, Vec<_>) = (s.connect(), (0..50).map(|n| format!("/{n}")).collect());
+    paths.iter().for_each(|path| _ = s.ok(writer, create(path, b"")));
+    let watchers: Vec<_> = (0..500).map(|_| s.connect()).collect();
+    watchers.iter().zip(paths.iter().cycle()).for_each(|(link, path)| _ = s.ok(*link, add_watch(path, true)));
+    // Its own events are within its limit on output, and those of all crowds are not.
+    s.stalled.insert(watchers[0], 0);
+    for _ in 0..8 {
+        s.ok(writer, Request::Multi(paths.iter().cycle().take(10_000).map(|path| set(path, b"")).collect()));
+    }
+    assert!(s.peer.front().connections().all(|conn| conn.reading));
+    s.resume(watchers[0]);
+    assert!(watchers.into_iter().all(|link| s.frames(link).len() == 8 * 200));
+}

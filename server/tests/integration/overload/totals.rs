@@ -63,6 +63,29 @@ fn a_value_that_changes_while_it_is_sent_is_kept_once() {
 }
 
 #[test]
+fn the_root_can_change_while_it_is_read_by_its_empty_name() {
+    let (mut s, old) = (server(), vec![7; VALUE_BYTES]);
+    let (writer, link) = (s.connect(), s.connect_stalled());
+    s.ok(writer, set("/", &old));
+    s.send(link, &[get("")]);
+    s.ok(writer, set("/", b""));
+    s.resume(link);
+    assert!(s.replies(link)[0].body[4..][..VALUE_BYTES] == old);
+}
+
+#[test]
+fn old_values_use_free_memory_before_a_reader_is_closed() {
+    let mut s = Server::new(|cfg| cfg.limits.memory.process_bytes = 256 << 20);
+    let (writer, mut links) = (s.connect(), Vec::new());
+    while s.closed.is_empty() {
+        links.push(s.connect_stalled());
+        s.ok(writer, set("/", &vec![8; VALUE_BYTES]));
+        s.send(links[links.len() - 1], &[get("/")]);
+    }
+    assert!((80 << 20..160 << 20).contains(&(links.len() * VALUE_BYTES)), "{} readers", links.len());
+}
+
+#[test]
 fn old_values_are_bounded_and_the_reader_of_the_oldest_is_closed() {
     let mut s = server();
     let (writer, mut links) = (s.connect(), Vec::new());

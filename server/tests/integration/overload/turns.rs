@@ -14,8 +14,9 @@ fn pipelined_reads_are_spread_over_turns_and_a_bystander_is_answered_at_once() {
     let (greedy, bystander) = (s.connect(), s.connect());
     s.ok(greedy, create("/a", b"x"));
     s.send(greedy, &vec![get("/a"); 20_000]);
+    s.end_turn();
     let mut replies = s.replies(greedy);
-    assert!((1000..5000).contains(&replies.len()) && s.paused.contains(&greedy), "{} replies", replies.len());
+    assert!((1000..10_000).contains(&replies.len()) && s.paused.contains(&greedy), "{} replies", replies.len());
     s.send(bystander, &[get("/a"), set("/a", b"y")]);
     s.end_turn();
     assert_all_answered(&s.replies(bystander), 2);

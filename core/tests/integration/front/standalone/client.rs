@@ -66,7 +66,7 @@ impl Client {
 
     /// Returns the frames received since the last call.
     pub(crate) fn take(&self, server: &mut Standalone) -> Vec<Frame> {
-        let sent = server.take_sent(self.link);
+        let sent = server.take_all(self.link);
         let mut rest = &sent[..];
         let mut frames = Vec::new();
         while let Some(len) = frame_len(rest, usize::MAX).expect("a frame") {

@@ -203,6 +203,12 @@ impl Standalone {
         self.settle();
         bytes
     }
+
+    /// Reads until the server has sent everything.
+    pub(crate) fn take_all(&mut self, link: LinkId) -> Vec<u8> {
+        std::iter::repeat_with(|| self.take_sent(link)).take_while(|bytes| !bytes.is_empty()).flatten().collect()
+    }
+
     pub(crate) fn stats(&self) -> &FrontStats {
         self.front.stats()
     }
