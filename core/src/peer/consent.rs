@@ -207,14 +207,15 @@ impl Peer {
     }
 
     /// Returns whether every voter's tree fails its digests in the same way. ZooKeeper does log wrong digests, and no
-    /// disk is left that could have a better tree.
+    /// disk is left that could have a better tree. A server that agrees only with itself has no such evidence.
     fn all_voters_compute_this_tree(&self) -> bool {
         let Some(own) = self.digest_error() else { return false };
         let agrees = |sid: &Sid| {
             plant!(self.replica.cfg.mutants, WrongTreeLeads => return true);
             *sid == self.replica.cfg.sid || self.probes.report(*sid).is_some_and(|it| it.digest_error == Some(own))
         };
-        self.has_wrong_tree() && self.replica.verifier.voters().iter().all(agrees)
+        let voters = self.replica.verifier.voters();
+        self.has_wrong_tree() && voters.len() > 1 && voters.iter().all(agrees)
     }
 
     /// See [`Report::digest_error`]. Files that are known to be damaged prove nothing about the digests.
