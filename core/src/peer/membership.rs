@@ -185,6 +185,10 @@ impl Membership {
                 changes.push(Change::Activated(members));
             }
             Fact::Recovered => {
+                // The newest members in the log may be committed, although the watermark does not say so yet.
+                let is_foreign = |next: &Arc<Configuration>| self.judge(Source::Log, next) == Some(Verdict::Ignore);
+                let logged = log.history.newest_members().and_then(Configuration::read).filter(is_foreign);
+                self.foreign = self.contradicted().cloned().or(logged).or(self.foreign.take());
                 let files = log.stored.clone().and_then(Configuration::read).into_iter().chain(self.inherited.take());
                 if let Some(next) = files.max_by_key(|next| (self.is_ahead_of(log, next), next.version)) {
                     self.inherit(next, log);
