@@ -6,7 +6,7 @@
 
 mod answers;
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -53,8 +53,9 @@ pub(super) struct Consent {
     pub(super) lines: Option<Arc<Configuration>>,
     /// Whether the members are beyond doubt, because the server has served with them or an operator has chosen them.
     is_given: bool,
-    /// The stored members that were seen to lead another ensemble. They stay so while they are silent or restart.
-    rivals: BTreeSet<Sid>,
+    /// The stored members that were seen to lead another ensemble, and whether to serve too. They stay so while they are
+    /// silent or restart, unless they were only elected.
+    rivals: BTreeMap<Sid, bool>,
     /// The doubt with which the present election began, and whether the log has it.
     doubt: Option<Doubt>,
     report_at: Option<Millis>,
@@ -144,7 +145,7 @@ impl Peer {
     pub(super) fn questioned(&self) -> BTreeMap<Sid, Arc<str>> {
         let Some(active) = self.known_members() else { return BTreeMap::new() };
         let asks_all = self.replica.disk.is_kept() || (self.has_wrong_tree() && self.state.is_looking());
-        let voters = active.voters().filter(|voter| asks_all || self.consent.rivals.contains(&voter.sid));
+        let voters = active.voters().filter(|voter| asks_all || self.consent.rivals.contains_key(&voter.sid));
         let others = voters.chain(self.bypassed()).filter(|member| member.sid != self.replica.cfg.sid);
         others.map(|member| (member.sid, member.election_list())).collect()
     }
@@ -163,7 +164,7 @@ impl Peer {
         plant!(self.replica.cfg.mutants, OldVolumesVoteBesideALeader => return false);
         let (consent, Some(election)) = (&mut self.consent, &self.election) else { return false };
         let known = consent.rivals.len();
-        consent.rivals.extend(election.rivals().filter(|_| !consent.is_given));
+        election.rivals().filter(|_| !consent.is_given).for_each(|sid| _ = consent.rivals.entry(sid).or_default());
         consent.rivals.len() > known && self.review_doubt(now, out)
     }
 
@@ -179,7 +180,13 @@ impl Peer {
             Stage::Configured(_) => !report.is_foreign_to(identity),
         };
         let probes = &self.probes;
-        self.consent.rivals.retain(|sid| active.is_voter(*sid) && !probes.report(*sid).is_some_and(is_harmless));
+        let leads = |sid: Sid| self.election.as_ref().is_some_and(|election| election.rivals().any(|it| it == sid));
+        self.consent.rivals.retain(|sid, has_served| {
+            let report = probes.report(*sid);
+            *has_served |= report.is_some_and(Report::is_serving);
+            let has_failed = !*has_served && !leads(*sid) && report.and_then(Report::known).is_some();
+            active.is_voter(*sid) && !has_failed && !report.is_some_and(is_harmless)
+        });
         let kin = probes.responses().values().flatten().filter(|report| report.relation(identity) == Relation::Kin);
         let newest = kin.filter_map(|report| Some(report.known()?.active.clone())).max_by_key(|it| it.version);
         if let Some(newer) = newest.filter(|newest| newest.version > active.version) {
@@ -317,7 +324,7 @@ impl Peer {
                 "two ensembles: the data directory has {} as a member, but there it leads another ensemble. If this \
                  volume is left from an earlier installation, start this server with an empty one. If that volume is, \
                  start that server with its own or an empty one",
-                servers(&self.consent.rivals.iter().copied().collect::<Vec<_>>())
+                servers(&self.consent.rivals.keys().copied().collect::<Vec<_>>())
             ),
             Doubt::Lines => format!(
                 "the voters in the data directory are {}, none at an address of the server lines, which have {}. \
