@@ -159,8 +159,8 @@ impl Front {
         let conn = &mut self.conns[slot];
         let pause = match stage {
             Stage::Creating(_) | Stage::Revalidating(_) | Stage::ResumingLocal(_) => !conn.inbox.is_empty(),
-            // Reading on shows when the client closes the connection, and when it pings.
-            Stage::Live if is_held => !self.flow.input.may_read_ahead(&conn.account),
+            // A held client may ping or leave. And kazoo reads no reply until it has sent the whole of a request.
+            Stage::Live if is_held || wait == Some(Wait::Output) => !self.flow.input.may_read_ahead(&conn.account),
             Stage::AwaitingHandshake | Stage::Live => wait.is_some(),
             Stage::Closing => true,
         };

@@ -501,6 +501,7 @@ impl Front {
         conn.is_replying &= conn.unsent() > 0;
         if is_contact {
             // The C client sends no ping while a request is outstanding.
+            self.extend_idle_deadline(slot, ctx);
             self.note_contact(slot, ctx);
         }
         if was_waiting || was_full {
@@ -513,9 +514,8 @@ impl Front {
         }
     }
 
-    /// Renews the session and the connection of a client that has shown that it is alive.
+    /// Renews the session of a client that has shown that it is alive.
     fn note_contact(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
-        self.extend_idle_deadline(slot, ctx);
         let conn = &self.conns[slot];
         let is_served = conn.stage == Stage::Live && !conn.moved && !conn.is_held();
         self.touch_if(is_served && !self.lacks_enforced_auth(slot, ctx.cfg), self.session_info(slot), ctx);
@@ -541,6 +541,8 @@ impl Front {
             conn.inbox.consume(used);
             if used > 0 {
                 self.flow.input.finish_frame(&mut conn.account);
+            }
+            if used > 0 && conn.stage == Stage::Live {
                 self.extend_idle_deadline(slot, ctx);
             }
             self.update_flow_control(slot, ctx);

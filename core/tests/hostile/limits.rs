@@ -269,16 +269,23 @@ fn a_client_that_does_not_read_is_not_read_from() {
     let mut frames = Vec::new();
     (1..=200).for_each(|xid| get_data("/big").encode(xid, &mut frames));
     clients.send(link, &frames);
+    // A client may have to finish its writes before it can read.
+    let mut count = 200;
+    while !clients.paused(link) {
+        frames.clear();
+        count += 1;
+        Request::SetData { path: Some("/".into()), data: Some(&[7; 500_000]), version: -1 }.encode(count, &mut frames);
+        clients.send(link, &frames);
+    }
     let view = clients.view(link);
-    assert!(!view.reading && clients.paused(link));
-    assert!(view.undrained < limit, "{view:?}");
+    assert!((205..210).contains(&count) && !view.reading && view.undrained < limit, "{count} requests, {view:?}");
     // Once the client reads again, it receives every reply.
     clients.reading = true;
     let mut received = clients.received(link);
     clients.cluster.drained(link, received.len());
     clients.settle();
     received.extend(clients.received(link));
-    assert_eq!(xids(&received), (1..=200).collect::<Vec<i32>>());
+    assert_eq!(xids(&received), (1..=count).collect::<Vec<i32>>());
     assert!(clients.view(link).reading);
 }
 

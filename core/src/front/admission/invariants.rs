@@ -63,7 +63,8 @@ impl Front {
             Some(_) => has_request,
         };
         invariant!(has_cause, "a request is handled unless something keeps it waiting");
-        invariant!(conn.paused == conn.account.wait().is_some(), "reading pauses exactly while a request waits");
+        let reads_ahead = conn.account.wait() == Some(Wait::Output) && !conn.paused;
+        invariant!(conn.paused == conn.account.wait().is_some() || reads_ahead, "reading pauses while a request waits");
         Ok(())
     }
 }

@@ -14,8 +14,8 @@ use crate::knob::Knobs;
 
 /// A connection may always buffer this many bytes.
 const SMALL_INPUT_BYTES: Size = Size { usual: 8 << 10, tiny: 24 };
-/// The most that is read from a held connection, in bytes.
-const READ_AHEAD_BYTES: Size = Size { usual: 1 << 20, tiny: 256 };
+/// The most that is read from a connection that is held or has a full window, in bytes.
+const READ_AHEAD_BYTES: Size = Size { usual: 4 << 20, tiny: 256 };
 /// The highest limit on the input of all connections, in bytes.
 const MAX_LIMIT_BYTES: Size = Size { usual: usize::MAX, tiny: 128 };
 
@@ -135,7 +135,7 @@ impl InputMemory {
         if account.reserved > account.buffered.unparsed { self.read_limit(account) } else { 0 }
     }
 
-    /// Returns whether more may be read from a held connection.
+    /// Returns whether more may be read from a connection that is held or has a full window.
     pub(crate) const fn may_read_ahead(&self, account: &Account) -> bool {
         let allowed = if self.bytes < self.limit / 4 { READ_AHEAD_BYTES } else { SMALL_INPUT_BYTES };
         account.buffered.unparsed < allowed.get(self.knobs)

@@ -12,7 +12,7 @@ use super::hold::Service;
 use super::{Ctx, Rule, Server};
 
 /// The most that a server reads beyond a request that waits, in bytes.
-const READ_AHEAD_BYTES: u64 = 1 << 20;
+const READ_AHEAD_BYTES: u64 = 4 << 20;
 /// An upper bound on the bytes of a response to a handshake, which is sent whatever the limit.
 const HANDSHAKE_BYTES: usize = 64;
 /// An fsync of this many ms lifts the limit on bytes in flight.
@@ -121,7 +121,7 @@ impl Conn {
         }
         if !self.is_paused {
             let ahead = self.received - self.parsed;
-            let may_read = self.is_held && ahead < READ_AHEAD_BYTES;
+            let may_read = (self.is_held || !self.has_no_output()) && ahead < READ_AHEAD_BYTES;
             // A connection that is being drained is paused when it next sends something.
             let holds = may_read || self.drained_from.is_some();
             ctx.require(Rule::InputLimit, self, holds, || format!("is read {ahead} bytes beyond a request that waits"));
