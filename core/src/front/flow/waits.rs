@@ -152,7 +152,7 @@ impl Lines {
     pub(crate) fn set_wait(&mut self, account: &mut Account, wait: Option<Wait>, now: Millis) {
         let next = &mut account.next;
         next.wait = wait;
-        if wait.is_none_or(Wait::lasts) || account.buffered.unparsed == 0 {
+        if wait.is_none_or(|wait| wait.lasts() || wait == Wait::Output) || account.buffered.unparsed == 0 {
             next.throttled_since = None;
         } else if wait == Some(Wait::Throttler) {
             next.throttled_since.get_or_insert(now);
