@@ -16,6 +16,7 @@ use crate::ids::{SessionId, Zxid};
 use crate::mutant::plant;
 use crate::wire::client::{ConnectRequest, ConnectResponse, frame_len, words};
 use crate::wire::opcode::Opcode;
+use crate::wire::password::password as derived_password;
 
 /// The result of processing the first bytes of a connection.
 pub(super) enum FirstFrame {
@@ -148,6 +149,12 @@ impl Front {
         // A server without a leader may also lack the key of the password.
         if read_only && (!has_password || ctx.tree.sessions().contains_key(&session)) {
             self.drop_conn(slot, CloseReason::Refused("a read-only server cannot resume a global session"), ctx);
+            return false;
+        }
+        // Other members may be preparing a rollback that this one has not heard of.
+        let is_derived = request.password == Some(&derived_password(session));
+        if !has_password && is_derived && ctx.tree.sessions().contains_key(&session) {
+            self.drop_conn(slot, CloseReason::Refused("the client has the derived password of a live session"), ctx);
             return false;
         }
         if !has_password {

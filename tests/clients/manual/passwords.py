@@ -21,7 +21,7 @@ def can_take_over(port: int, session: int, host: str = "127.0.0.1") -> bool:
     try:
         wire.Client(port, wire.Session(TIMEOUT_S * 1000, session, wire.derived_password(session)), host=host).drop()
     except ConnectionError as error:
-        check("expired" in str(error), str(error))
+        check("expired" in str(error) or "closed the connection" in str(error), str(error))
         return False
     return True
 

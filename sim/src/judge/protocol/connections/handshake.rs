@@ -162,9 +162,11 @@ impl Server {
         }
         let is_local = || peer.front().local_sessions().iter().any(|(_, sessions)| sessions.contains(&session));
         let has_password = request.password.is_some_and(|password| peer.accepts_password(session, password));
+        let is_derived = request.password == Some(&quorate_core::wire::password::password(session));
         let verdict = match session {
             SessionId::NONE => return hello(Verdict::Proceed, false),
             _ if is_read_only && (!has_password || peer.tree().sessions().contains_key(&session)) => Verdict::Refuse,
+            _ if !has_password && is_derived && peer.tree().sessions().contains_key(&session) => Verdict::Refuse,
             _ if !has_password => Verdict::WrongPassword,
             _ if is_read_only && !is_local() => Verdict::Refuse,
             _ => Verdict::Proceed,
