@@ -4,7 +4,7 @@ use mio::net::TcpStream;
 use quorate_core::event::Port;
 use socket2::SockRef;
 
-/// The unsent bytes that the kernel takes for a quorum connection. PINGs wait behind them, and its default is megabytes.
+/// The unsent bytes that the kernel takes for a quorum connection. PINGs wait behind them; its default is megabytes.
 const QUORUM_UNSENT_BYTES: u32 = 128 << 10;
 /// The buffers of a client's socket get 1/N of the memory limit, within these bounds in bytes.
 const BUFFER_DIVISOR: u64 = 4096;

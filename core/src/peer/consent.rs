@@ -53,8 +53,8 @@ pub(super) struct Consent {
     pub(super) lines: Option<Arc<Configuration>>,
     /// Whether the members are beyond doubt, because the server has served with them or an operator has chosen them.
     is_given: bool,
-    /// The stored members that were seen to lead another ensemble, and whether to serve too. They stay so while they are
-    /// silent or restart, unless they were only elected.
+    /// The stored members that were seen to lead another ensemble, and whether to serve too. They stay so while they
+    /// are silent or restart, unless they were only elected.
     rivals: BTreeMap<Sid, bool>,
     /// The doubt with which the present election began, and whether the log has it.
     doubt: Option<Doubt>,

@@ -213,7 +213,7 @@ impl<'a> ReadContext<'a> {
         Ok(())
     }
 
-    /// Executes a getData except for its reply, if it succeeds and only a transaction that names its path can change it.
+    /// Executes a getData except for its reply, if it succeeds and only a transaction on its path can change it.
     #[inline]
     pub(crate) fn stored_value<'b>(&mut self, code: i32, body: &'b [u8]) -> Option<(JStr<'b>, NodeRef<'a>)> {
         let request = (code == op::GET_DATA).then(|| Request::decode_as(Opcode::Read(ReadOp::GetData), body))?;

@@ -447,9 +447,7 @@ impl Clients {
     pub(super) fn on_ping_reply(&mut self, conn: u64, zxid: Zxid, model: &Model, watches: &mut Watches) -> Checked {
         let Some(c) = self.conns.get_mut(&conn) else { return unknown(conn) };
         let what = || format!("a ping is answered at {zxid} on connection {conn}");
-        // A server answers pings between the batches of a large setWatches.
-        let is_restoring = c.pending.front().is_some_and(|pending| replies::sets_watches(pending.op));
-        if let Some((kind, path)) = c.caught_up.first().filter(|_| !is_restoring) {
+        if let Some((kind, path)) = c.caught_up.first() {
             return broken(
                 "C5",
                 what(),
