@@ -135,6 +135,11 @@ impl Conn {
             let is_busy = head.is_some_and(|head| head.end <= from.high) || ctx.session(self).is_closing;
             ctx.require(Rule::DrainInOrder, self, is_busy, || "stays open with nothing to answer".into());
         }
+        let stage = ctx.peer.password_stage();
+        if head.is_none() && stage.is_changing() && ctx.peer.serving() && !ctx.session(self).is_closing {
+            let is_current = self.has_secret != stage.is_for_rollback();
+            ctx.require(Rule::DrainInOrder, self, is_current, || "stays open with an outdated password".into());
+        }
         match head {
             Some(head) if head.end <= self.parsed => {
                 let features = &ctx.cfg.features;

@@ -128,6 +128,8 @@ pub(super) struct Conn {
     pub(super) drained_from: Option<Bounds<u64>>,
     /// Whether the server has changed its session passwords while this connection was open.
     pub(super) may_need_password: bool,
+    /// Whether its handshake has given it a secret password.
+    pub(super) has_secret: bool,
     /// The epoch in which it was last served, if that leader logs moves.
     pub(super) served_epoch: Option<Epoch>,
     pub(super) is_held: bool,
@@ -173,6 +175,7 @@ impl Conn {
             is_report_due: false,
             drained_from: None,
             may_need_password: false,
+            has_secret: false,
             served_epoch: None,
             is_held: false,
             received_before_hold: 0,

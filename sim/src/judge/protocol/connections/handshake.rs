@@ -4,6 +4,7 @@ use quorate_core::event::Role;
 use quorate_core::ids::{Millis, SessionId, Zxid};
 use quorate_core::jute::Reader;
 use quorate_core::wire::client::{ConnectRequest, ConnectResponse};
+use quorate_core::wire::password::password as derived_password;
 
 use super::conn::{Conn, Stage};
 use super::{Ctx, Packet, Rule, Server};
@@ -162,7 +163,7 @@ impl Server {
         }
         let is_local = || peer.front().local_sessions().iter().any(|(_, sessions)| sessions.contains(&session));
         let has_password = request.password.is_some_and(|password| peer.accepts_password(session, password));
-        let is_derived = request.password == Some(&quorate_core::wire::password::password(session));
+        let is_derived = request.password == Some(&derived_password(session));
         let verdict = match session {
             SessionId::NONE => return hello(Verdict::Proceed, false),
             _ if is_read_only && (!has_password || peer.tree().sessions().contains_key(&session)) => Verdict::Refuse,
@@ -217,6 +218,7 @@ impl Server {
             ctx.ensemble.sessions.entry(session).or_default().resumed += 1;
         }
         (conn.session, conn.is_finished) = (asked, !is_valid);
+        conn.has_secret = password != derived_password(asked);
         conn.note_activity(ctx);
     }
 
