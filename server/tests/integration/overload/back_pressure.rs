@@ -76,7 +76,14 @@ fn clients_that_stop_within_a_request_are_closed_only_when_others_need_the_memor
 #[test]
 fn a_client_that_cannot_be_heard_while_it_waits_is_closed_in_time_to_reconnect() {
     let (mut s, frame) = (server(), large_writes(1));
-    let mut slow: Vec<_> = (0..LIMIT / frame.len()).map(|_| (s.connect(), frame.chunks(8 << 10))).collect();
+    // Writers that have sent most of a request, and send the rest slowly, hold all the memory.
+    let (head, tail) = frame.split_at(600_000);
+    let mut slow: Vec<_> = (0..LIMIT / frame.len()).map(|_| (s.connect(), tail.chunks(8 << 10))).collect();
+    for (link, _) in &slow {
+        let mut unsent = head;
+        (0..10).for_each(|_| s.read_from(*link, &mut unsent));
+        assert!(unsent.is_empty());
+    }
     let (heard, blocked) = (s.connect(), s.connect());
     for waited in (0..TIMEOUT_MS * 2 / 3).step_by(250) {
         slow.iter_mut().for_each(|(link, pieces)| s.read_from(*link, &mut pieces.next().unwrap()));
