@@ -88,6 +88,8 @@ pub enum LinkEvent<'a> {
     Closed,
     /// The other machine has refused this outgoing connection: it is up, and nothing listens. `Closed` follows.
     Refused,
+    /// This outgoing connection leads to the last known address of a name that cannot be looked up. `Opened` follows.
+    Remembered,
     /// This many queued bytes have been written to the network.
     Drained(usize),
 }

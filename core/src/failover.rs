@@ -34,11 +34,13 @@ pub enum Fallback {
     Configuration,
     /// The server became a leader that serves no clients.
     LeaderDoesNotServe,
+    /// The link to the leader has ended twice before a large write arrived, which may exceed the leader's limit.
+    LargeWrite,
 }
 
 impl Fallback {
     /// Every reason with its label in metrics and logs, in the order of the variants.
-    pub const ALL: [(Self, &'static str); 13] = [
+    pub const ALL: [(Self, &'static str); 14] = [
         (Self::Handshake, "handshake"),
         (Self::Closing, "closing"),
         (Self::Moved, "moved"),
@@ -52,6 +54,7 @@ impl Fallback {
         (Self::ReadOnly, "read_only"),
         (Self::Configuration, "configuration"),
         (Self::LeaderDoesNotServe, "leader_does_not_serve"),
+        (Self::LargeWrite, "large_write"),
     ];
 
     /// Returns the reason's label in metrics and logs.

@@ -1,7 +1,7 @@
 //! Decides what a server remembers about host names, and when it looks them up again (docs/host-names.md).
 //!
 //! A driver makes the lookups and holds one [`Names`] for each process. Every connection asks the name service, so
-//! that a server that has moved is found. The last addresses of a name are used only while there is no answer.
+//! that a server that has moved is found. The last addresses of a name are used only while it gives none.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::String;
@@ -26,16 +26,9 @@ pub enum Resolved<A> {
     Unknown(String),
 }
 
-/// The result of a lookup.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Lookup<A> {
-    /// The name has these addresses.
-    Found(A),
-    /// The name service says, in these words, that the name has no address.
-    Denied(String),
-    /// The name service has given no answer, for this reason.
-    Failed(String),
-}
+/// The addresses that a lookup has found, or why it has found none. A denial is no evidence that a machine is gone:
+/// with some settings of the system's resolver, an outage looks the same.
+pub type Lookup<A> = Result<A, String>;
 
 /// What the driver must do next.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -51,8 +44,6 @@ struct Name<A, W> {
     last: Option<A>,
     /// When the lookup that is running began.
     asked_at: Option<Millis>,
-    /// Whether there was a connection with a server at the last addresses then.
-    was_connected: bool,
     waiters: Vec<W>,
 }
 
@@ -87,16 +78,9 @@ impl<A: Clone, W> Names<A, W> {
     pub fn on_lookup(&mut self, host: &str, lookup: Lookup<A>) {
         let Some(name) = self.names.get_mut(host) else { return };
         name.asked_at = None;
-        // The address of a machine that is gone may pass to a server of another ensemble. But a name service that has
-        // lost its records denies names too, and a connection shows that the machine is still there.
-        if matches!(lookup, Lookup::Denied(_)) && !name.was_connected {
-            name.last = None;
-        }
         let resolved = match lookup {
-            Lookup::Found(found) => Resolved::Current(name.last.insert(found).clone()),
-            Lookup::Denied(why) | Lookup::Failed(why) => {
-                name.last.clone().map_or(Resolved::Unknown(why), Resolved::Remembered)
-            }
+            Ok(found) => Resolved::Current(name.last.insert(found).clone()),
+            Err(why) => name.last.clone().map_or(Resolved::Unknown(why), Resolved::Remembered),
         };
         self.actions.extend(name.waiters.drain(..).map(|waiter| NameAction::Answer(waiter, resolved.clone())));
     }
@@ -115,19 +99,12 @@ impl<A: Clone, W> Names<A, W> {
         }
     }
 
-    /// Returns the next thing to do, if there is any. `is_connected` tells whether this process has a connection with
-    /// a server at some addresses. One that it has just closed counts, because it closes one in order to dial again.
-    pub fn poll(&mut self, now: Millis, is_connected: impl FnOnce(&A) -> bool) -> Option<NameAction<A, W>> {
-        let Some(action) = self.actions.pop_front() else {
+    /// Returns the next thing to do, if there is any.
+    pub fn poll(&mut self, now: Millis) -> Option<NameAction<A, W>> {
+        self.actions.pop_front().or_else(|| {
             let name = self.names.values_mut().find(|name| name.deadline().is_some_and(|at| at <= now))?;
-            return Some(NameAction::Answer(name.waiters.remove(0), Resolved::Remembered(name.last.clone()?)));
-        };
-        if let NameAction::LookUp(host) = &action
-            && let Some(name) = self.names.get_mut(host)
-        {
-            name.was_connected = name.last.as_ref().is_some_and(is_connected);
-        }
-        Some(action)
+            Some(NameAction::Answer(name.waiters.remove(0), Resolved::Remembered(name.last.clone()?)))
+        })
     }
 
     /// Returns when the driver must call [`Names::refresh`] and [`Names::poll`] again.
@@ -144,12 +121,7 @@ impl<A: Clone, W> Names<A, W> {
 
     /// Starts a lookup unless one is running, so that a name service that hangs costs one thread for each name.
     fn look_up(&mut self, now: Millis, host: &str) -> &mut Name<A, W> {
-        let name = self.names.entry(host.into()).or_insert(Name {
-            last: None,
-            asked_at: None,
-            was_connected: false,
-            waiters: Vec::new(),
-        });
+        let name = self.names.entry(host.into()).or_insert(Name { last: None, asked_at: None, waiters: Vec::new() });
         if name.asked_at.is_none() {
             name.asked_at = Some(now);
             self.actions.push_back(NameAction::LookUp(host.into()));
@@ -169,12 +141,11 @@ mod tests {
         Connect,
         Succeed,
         Fail,
-        Deny,
         Wait(Millis),
     }
 
     /// Plays the steps for the one member `zk`, whose address is another in each successful lookup.
-    fn check(steps: &[Step], is_connected: bool) {
+    fn check(steps: &[Step]) {
         let mut names = Names::<usize, usize>::default();
         let (mut now, mut newest, mut asked_at, mut idle_since, mut waiting) = (0, None, None, 0, vec![]);
         for (i, step) in steps.iter().enumerate() {
@@ -187,16 +158,11 @@ mod tests {
                 Step::Wait(ms) => now += ms,
                 _ if asked_at.take().is_none() => return,
                 Step::Succeed => {
-                    names.on_lookup("zk", Lookup::Found(i));
+                    names.on_lookup("zk", Ok(i));
                     (newest, due) = (Some(i), Some(Resolved::Current(i)));
                 }
-                Step::Deny => {
-                    names.on_lookup("zk", Lookup::Denied("gone".into()));
-                    newest = newest.filter(|_| is_connected);
-                    due = Some(newest.map_or(Resolved::Unknown("gone".into()), Resolved::Remembered));
-                }
                 Step::Fail => {
-                    names.on_lookup("zk", Lookup::Failed("down".into()));
+                    names.on_lookup("zk", Err("down".into()));
                     due = Some(newest.map_or(Resolved::Unknown("down".into()), Resolved::Remembered));
                 }
             }
@@ -206,7 +172,7 @@ mod tests {
             }
             names.refresh(now, ["zk"].into_iter());
             let mut answers = vec![];
-            while let Some(action) = names.poll(now, |_| is_connected) {
+            while let Some(action) = names.poll(now) {
                 match action {
                     NameAction::LookUp(_) => assert_eq!(asked_at.replace(now), None, "two lookups: {steps:?}"),
                     NameAction::Answer(waiter, resolved) => answers.push((waiter, resolved)),
@@ -226,17 +192,10 @@ mod tests {
 
     #[test]
     fn every_connection_gets_the_newest_address_without_waiting_for_a_slow_lookup() {
-        let all = [
-            Step::Connect,
-            Step::Succeed,
-            Step::Fail,
-            Step::Deny,
-            Step::Wait(LOOKUP_TIMEOUT_MS / 2),
-            Step::Wait(REFRESH_MS),
-        ];
+        let all = [Step::Connect, Step::Succeed, Step::Fail, Step::Wait(LOOKUP_TIMEOUT_MS / 2), Step::Wait(REFRESH_MS)];
         for number in 0..all.len().pow(7) {
             let steps: Vec<_> = (0..7).map(|digit| all[number / all.len().pow(digit) % all.len()]).collect();
-            [false, true].into_iter().for_each(|is_connected| check(&steps, is_connected));
+            check(&steps);
         }
     }
 
@@ -245,12 +204,12 @@ mod tests {
         let mut names = Names::<u8, ()>::default();
         names.resolve(0, "visitor", ());
         names.refresh(0, ["old", "kept"].into_iter());
-        ["visitor", "old", "kept"].into_iter().for_each(|host| names.on_lookup(host, Lookup::Found(1)));
-        while names.poll(0, |_| true).is_some() {}
+        ["visitor", "old", "kept"].into_iter().for_each(|host| names.on_lookup(host, Ok(1)));
+        while names.poll(0).is_some() {}
         names.on_new_members(1);
         names.refresh(1, ["kept", "new"].into_iter());
         assert_eq!(["visitor", "old", "kept"].map(|host| names.last(host)), [None, None, Some(&1)]);
         let lookups = ["kept", "new"].map(|host| Some(NameAction::LookUp(host.into())));
-        assert_eq!([names.poll(1, |_| true), names.poll(1, |_| true)], lookups);
+        assert_eq!([names.poll(1), names.poll(1)], lookups);
     }
 }

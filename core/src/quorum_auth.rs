@@ -213,7 +213,11 @@ impl QuorumAuth {
                     ctx.passed.push(AuthenticatedEvent::Closed(id));
                 }
             }
-            LinkEvent::Opened { .. } | LinkEvent::Proved { .. } | LinkEvent::Drained(_) | LinkEvent::Refused => {}
+            LinkEvent::Opened { .. }
+            | LinkEvent::Proved { .. }
+            | LinkEvent::Drained(_)
+            | LinkEvent::Refused
+            | LinkEvent::Remembered => {}
         }
     }
 

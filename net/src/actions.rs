@@ -286,6 +286,10 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
         if let Some(link) = link.filter(|link| matches!(link.transport, Transport::Plain)) {
             link.transport = Transport::Checked(Box::new(Checked::new(Checksums::new(port, !id.is_accepted()))));
         }
+        let target = self.io.links.slot(id).and_then(|slot| self.io.links.at(slot)?.target.as_ref());
+        if target.is_some_and(|target| target.is_remembered) {
+            self.link_event(id, LinkEvent::Remembered);
+        }
         self.link_event(id, LinkEvent::Opened { port, remote });
     }
 
@@ -649,6 +653,7 @@ impl Io {
     pub(crate) fn connect_to(&mut self, id: LinkId, answer: Addresses) {
         let Some(slot) = self.links.slot(id) else { return };
         let Some(target) = self.links.at(slot).and_then(|link| link.target.as_mut()) else { return };
+        target.is_remembered = matches!(answer, Resolved::Remembered(_));
         let mut addresses = match answer {
             Resolved::Current(addresses) | Resolved::Remembered(addresses) => addresses,
             Resolved::Unknown(what) => {

@@ -108,6 +108,8 @@ pub(crate) struct Target {
     pub(crate) address: String,
     /// Why the latest connection attempt failed.
     pub(crate) error: Option<io::Error>,
+    /// Whether its addresses are from an earlier lookup.
+    pub(crate) is_remembered: bool,
 }
 
 impl Target {
@@ -162,7 +164,7 @@ impl Link {
 
     /// Creates a link for an outgoing connection that is not established yet.
     pub(crate) fn outgoing(id: LinkId, port: Port, address: &str) -> Self {
-        let target = Target { address: address.to_owned(), error: None };
+        let target = Target { address: address.to_owned(), error: None, is_remembered: false };
         Self { target: Some(Box::new(target)), ..Self::new(id, port, Phase::Resolving) }
     }
 

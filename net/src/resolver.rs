@@ -1,13 +1,11 @@
 //! Looks host names up on background threads. [`Names`] decides when, and what is remembered.
 
-use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::mem;
-use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 
-use dns_lookup::{AddrInfoHints, LookupErrorKind, SockType};
 use mio::Waker;
 use quorate_core::config::Member;
 use quorate_core::ids::{LinkId, Millis};
@@ -82,7 +80,7 @@ impl Resolver {
         let mut answers = Vec::new();
         for (host, lookup) in finished {
             // Nothing may answer at the old address, so the attempt would run until its timeout.
-            if let Lookup::Found(found) = &lookup
+            if let Ok(found) = &lookup
                 && self.names.last(&host).is_some_and(|last| last.iter().any(|address| !found.contains(address)))
             {
                 answers.extend(links.connecting().filter_map(|(id, target)| {
@@ -94,9 +92,7 @@ impl Resolver {
         }
         let hosts = members.iter().flat_map(Member::hosts).map(|host| host.trim_matches(['[', ']']));
         self.names.refresh(now, hosts.filter(|host| parse_ip(host).is_none()));
-        let connected = LazyCell::new(|| links.server_addresses());
-        let is_connected = |all: &Vec<SocketAddr>| all.iter().any(|at| connected.contains(&at.ip().to_canonical()));
-        while let Some(action) = self.names.poll(now, is_connected) {
+        while let Some(action) = self.names.poll(now) {
             match action {
                 NameAction::LookUp(host) => self.start(&host),
                 NameAction::Answer((requester, port), resolved) => answers.push((requester, with_port(resolved, port))),
@@ -114,17 +110,17 @@ impl Resolver {
             let _ = waker.wake();
         };
         if let Err(e) = thread::Builder::new().name("resolver".into()).spawn(work) {
-            self.finish(host, Lookup::Failed(format!("cannot start a thread to resolve {host}: {e}")));
+            self.finish(host, Err(format!("cannot start a thread to resolve {host}: {e}")));
         }
     }
 
     fn finish(&mut self, host: &str, lookup: Lookup) {
         self.names.on_lookup(host, lookup.clone());
         match (lookup, self.names.last(host).and_then(|all| all.first())) {
-            (Lookup::Denied(why) | Lookup::Failed(why), Some(last)) if self.failing.insert(host.to_owned()) => {
+            (Err(why), Some(last)) if self.failing.insert(host.to_owned()) => {
                 warn!("{why}; using its last address, {}, meanwhile", last.ip());
             }
-            (Lookup::Found(_), _) if self.failing.remove(host) => info!("{host} can be resolved again"),
+            (Ok(_), _) if self.failing.remove(host) => info!("{host} can be resolved again"),
             _ => {}
         }
         self.failing.retain(|host| self.names.last(host).is_some());
@@ -140,15 +136,7 @@ fn with_port(mut resolved: Addresses, port: u16) -> Addresses {
 
 /// Asks the system's resolver, and blocks until it returns.
 fn look_up(host: &str) -> Lookup {
-    let hints = AddrInfoHints { socktype: SockType::Stream.into(), ..AddrInfoHints::default() };
-    match dns_lookup::getaddrinfo(Some(host), None, Some(hints)) {
-        Ok(found) => Lookup::Found(found.flatten().map(|info| info.sockaddr).collect()),
-        Err(e) => {
-            let is_denied = matches!(e.kind(), LookupErrorKind::NoName | LookupErrorKind::NoData);
-            let why = format!("cannot resolve {host}: {e}");
-            if is_denied { Lookup::Denied(why) } else { Lookup::Failed(why) }
-        }
-    }
+    (host, 0).to_socket_addrs().map(Vec::from_iter).map_err(|e| format!("cannot resolve {host}: {e}"))
 }
 
 /// Splits `host:port` and removes the brackets around an IPv6 address.
@@ -188,9 +176,9 @@ mod tests {
         [1, 2].into_iter().for_each(|id| links.set_addresses(links.slot(LinkId(id)).unwrap(), vec![at(1, 3888)]));
         // The test plays the name service, so it takes the request for a lookup away.
         resolver.names.refresh(0, ["a"].into_iter());
-        assert_eq!(resolver.names.poll(0, |_| false), Some(NameAction::LookUp("a".into())));
+        assert_eq!(resolver.names.poll(0), Some(NameAction::LookUp("a".into())));
         let mut find = |found: &[u8]| {
-            let found = Lookup::Found(found.iter().map(|last| at(*last, 0)).collect());
+            let found = Ok(found.iter().map(|last| at(*last, 0)).collect());
             resolver.finished.lock().unwrap().push(("a".into(), found));
             resolver.poll(0, &[], &links, &mut timers)
         };

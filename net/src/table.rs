@@ -175,11 +175,6 @@ impl Links {
         let stream = self.slots[self.slot(id)?].as_ref()?.stream.as_ref()?;
         stream.peer_addr().ok().map(canonical)
     }
-    /// Returns the IP addresses of the servers that are connected, including links that the core considers closed.
-    pub(crate) fn server_addresses(&self) -> BTreeSet<IpAddr> {
-        let links = self.slots.iter().flatten().filter(|link| link.port != Port::Client);
-        links.filter_map(|link| Some(link.stream.as_ref()?.peer_addr().ok()?.ip().to_canonical())).collect()
-    }
     /// Returns whether any link has data to send, including links that the core considers closed.
     pub(crate) fn any_queued(&self) -> bool {
         self.slots.iter().flatten().any(Link::has_queued)

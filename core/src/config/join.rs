@@ -27,6 +27,21 @@ pub struct JoinOptions {
     pub size: SizeSource,
 }
 
+impl JoinOptions {
+    /// Returns the text of a configuration as clients read it, if that differs.
+    ///
+    /// Curator replaces its connect string by the client addresses in that text. It may be unable to use them, from
+    /// behind a load balancer or over TLS, so they are left out unless the operator has listed their hosts.
+    pub(crate) fn published(&self, text: &[u8]) -> Option<Vec<u8>> {
+        let names_host = |entry: &Member| {
+            let host = entry.client.as_deref().and_then(|address| address.rsplit_once(':'));
+            host.is_some_and(|(host, _)| !matches!(host, "0.0.0.0" | "[::]"))
+        };
+        let lines = text.split(|byte| *byte == b'\n').filter_map(|line| line.split(|byte| *byte == b';').next());
+        (!self.list.entries.iter().all(names_host)).then(|| lines.collect::<Vec<_>>().join(&b'\n'))
+    }
+}
+
 /// The one source of an ensemble's desired size.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum SizeSource {

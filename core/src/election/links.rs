@@ -8,6 +8,7 @@ mod affiliation;
 mod greeting;
 mod invariants;
 mod pre_vote;
+mod waiting;
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -30,7 +31,7 @@ use crate::lineage::{Greeting, Relation, Sighting};
 use crate::mutant::{Mutants, plant};
 use crate::quorum::Verifier;
 use crate::wire::inbuf::InBuf;
-use crate::wire::notification::{Affiliation, PreVote};
+use crate::wire::notification::{Affiliation, PreVote, WAITING};
 use crate::wire::notification::{ElectionHandshake, FRAME_MAX, Notification, Vote, VoterState};
 
 /// The contents of the notifications that this server sends.
@@ -111,6 +112,12 @@ struct Remote {
     seen: Sighting,
     /// Whether the members in that notification have a quorum without most of this server's.
     has_own_quorum: bool,
+    /// The last connection that went to an address which the name service had not confirmed.
+    remembered: Option<LinkId>,
+    /// Whether the server shared no address with this one when it last spoke on another kind of connection.
+    was_apart: bool,
+    /// When the server last said that it waits for a leader.
+    waiting_ms: Option<Millis>,
 }
 
 /// The maximum number of times that the timeout of a silent connection is doubled.
@@ -496,6 +503,7 @@ impl Links {
                 self.next = Some(self.next.map_or(until, |at| at.min(until)));
             }
             LinkEvent::Opened { .. } => self.on_connected(link, ctx),
+            LinkEvent::Remembered => self.distrust(link),
             LinkEvent::Proved { .. } | LinkEvent::Refused => {}
             LinkEvent::Closed => {
                 let failed = matches!(self.links.get(&link), Some(Link { kind: LinkState::Dialing(_), .. }));
@@ -665,6 +673,9 @@ impl Links {
                 {
                     self.pre_votes.push((sid, pre_vote));
                 } else {
+                    if buf[..len] == *WAITING && self.relation(sid) != Relation::Foreign {
+                        self.remotes.or_default(sid).waiting_ms = Some(ctx.now.mono_ms);
+                    }
                     return Ok(len);
                 }
                 if let Some(remote) = self.remotes.get_mut(sid) {

@@ -55,7 +55,7 @@ pub struct OwnHistory {
 /// One server's election state, which lasts across all of its elections.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Election {
-    links: Links,
+    pub(crate) links: Links,
     fle: FastLeaderElection,
     started: bool,
     pre_votes: pre_vote::PreVotes,

@@ -32,7 +32,10 @@ use crate::wire::client::next_frame;
 use crate::wire::opcode::{Opcode, WriteOp};
 use crate::wire::records::op;
 use crate::wire::txn::TxnHeader;
-use limit::{Facts, Held, close_at};
+use limit::{Facts, Held, close_at, longest_hold, notice_interval};
+
+/// No leader refuses a request of up to this many bytes for its size, whatever its `jute.maxbuffer`.
+const ALWAYS_ACCEPTED_BYTES: usize = 4000;
 
 /// The proposals of each session that are not applied yet, oldest first.
 pub(crate) type Proposals = BTreeMap<SessionId, Vec<TxnHeader>>;
@@ -42,8 +45,8 @@ pub(crate) type Proposals = BTreeMap<SessionId, Vec<TxnHeader>>;
 pub(crate) struct Loss {
     /// The last contact, in ms of the monotonic clock.
     pub(crate) contact: Millis,
-    /// Whether a quorum has confirmed that contact.
-    pub(crate) is_confirmed: bool,
+    /// Whether the ensemble had fast detection.
+    pub(crate) is_fast: bool,
 }
 
 /// How far a server has got with joining or becoming a leader: the step, and the history that it has and has logged.
@@ -57,6 +60,10 @@ pub(super) struct Hold {
     /// The furthest that the server has got in this hold, and when. A retry is no progress.
     furthest: Advance,
     progress: Millis,
+    /// The latest time at which a quorum was waiting too, so that no other server would have served the clients better.
+    shared: Millis,
+    /// When this server next tells the others that it waits.
+    notice_at: Millis,
     /// Whether there has been no progress for `quorate.failoverHold`, so that servers may have let their clients go.
     was_stuck: bool,
     /// When each connection is looked at again. Progress only makes its limit later.
@@ -67,15 +74,21 @@ pub(super) struct Hold {
 impl Hold {
     fn closes_at(&self, conn: &Conn, cfg: &PeerConfig) -> Millis {
         plant!(cfg.mutants, HoldWithoutDeadline => return Millis::MAX);
-        let silent_since = (!self.loss.is_confirmed).then_some(conn.replied_at);
-        let facts = conn.facts(self.loss.contact, Some(Held { progress: self.progress, silent_since }));
+        let silent_since = (!self.loss.is_fast).then_some(conn.replied_at);
+        let held = Held { began: self.began(), progress: self.progress.max(self.shared), silent_since };
+        let facts = conn.facts(self.loss.contact, Some(held));
         plant!(cfg.mutants, StallHoldIsShort => return close_at(facts, &cfg.timing).min(self.ends_at(cfg)));
         close_at(facts, &cfg.timing)
     }
 
+    /// Returns when the wait for a leader began. Without fast detection, no election can begin before the role ends.
+    const fn began(&self) -> Millis {
+        if self.loss.is_fast { self.loss.contact } else { self.since }
+    }
+
     /// Returns when the hold ends if no connection is left. Until then, local sessions without one are kept.
-    const fn ends_at(&self, cfg: &PeerConfig) -> Millis {
-        self.progress + cfg.timing.failover_hold_ms
+    fn ends_at(&self, cfg: &PeerConfig) -> Millis {
+        self.progress.max(self.shared) + cfg.timing.failover_hold_ms
     }
 
     fn schedule(&mut self, conn: &Conn, cfg: &PeerConfig) {
@@ -90,6 +103,8 @@ pub(super) struct Submission {
     pub(super) body: Box<[u8]>,
     /// The write runs with the connection's first `ids` identities.
     pub(super) ids: usize,
+    /// Whether a leader has failed to get it before.
+    pub(super) was_lost: bool,
 }
 
 impl Conn {
@@ -210,6 +225,8 @@ impl Front {
             loss,
             furthest: Advance::default(),
             progress: since,
+            shared: since,
+            notice_at: since + notice_interval(&ctx.cfg.timing),
             was_stuck: false,
             deadlines,
             keeper_writes,
@@ -223,7 +240,7 @@ impl Front {
             let is_served = self.conns[slot].stage == Stage::Live && !self.lacks_enforced_auth(slot, ctx.cfg);
             let conn = &mut self.conns[slot];
             let is_answered = conn.pending.is_empty() && conn.spool.is_empty();
-            conn.held_pings = (loss.is_confirmed && is_served && is_answered).then_some(conn.seen);
+            conn.held_pings = (loss.is_fast && is_served && is_answered).then_some(conn.seen);
             conn.spool.is_held = true;
             hold.schedule(conn, ctx.cfg);
             self.rescan(slot, ctx);
@@ -260,8 +277,21 @@ impl Front {
     /// Tells a hold how far the server has got.
     pub(crate) fn advance_hold(&mut self, advance: Advance, now: Millis, cfg: &PeerConfig) {
         if let Some(hold) = self.hold.as_mut().filter(|hold| advance > hold.furthest) {
-            hold.was_stuck |= hold.ends_at(cfg) <= now;
+            hold.was_stuck |= hold.progress + cfg.timing.failover_hold_ms <= now;
             (hold.furthest, hold.progress) = (advance, now);
+        }
+    }
+
+    /// Returns when the other servers must next be told that this one waits.
+    pub(crate) fn notice_deadline(&self, cfg: &PeerConfig) -> Option<Millis> {
+        let hold = self.hold.as_ref()?;
+        (hold.notice_at < hold.began() + longest_hold(&cfg.timing)).then_some(hold.notice_at)
+    }
+
+    /// Tells a hold that the others were told `now`, and when a quorum was last known to wait.
+    pub(crate) fn share_hold(&mut self, shared: Millis, now: Millis, cfg: &PeerConfig) {
+        if let Some(hold) = &mut self.hold {
+            (hold.shared, hold.notice_at) = (hold.shared.max(shared), now + notice_interval(&cfg.timing));
         }
     }
 
@@ -297,15 +327,18 @@ impl Front {
         if hold.keeper_writes != self.offers_keeper_writes() {
             self.fall_back_where(Fallback::Configuration, |conn| conn.dialect == Dialect::Keeper, ctx);
         }
-        self.flow.in_flight.forget_orphans();
         self.serving = Some(info);
+        if let Some(link) = proposals.filter(|_| self.is_learner()).and_then(|all| self.note_lost_writes(all)) {
+            self.fall_back_where(Fallback::LargeWrite, |conn| conn.link == link, ctx);
+        }
+        self.flow.in_flight.forget_orphans();
         let links: Vec<LinkId> = self.slots_where(|_| true).into_iter().map(|slot| self.conns[slot].link).collect();
         let mut resent = 0;
         for link in &links {
             let Some(slot) = self.slot(*link) else { continue };
             let conn = &mut self.conns[slot];
             // The leader has heard of earlier activity, and a dead client must not be renewed by every election.
-            let is_active = !hold.loss.is_confirmed || conn.heard_at >= hold.loss.contact || conn.may_be_waiting();
+            let is_active = !hold.loss.is_fast || conn.heard_at >= hold.loss.contact || conn.may_be_waiting();
             let is_active = is_active || conn.shorter_timeout.is_some();
             (conn.spool.is_held, conn.held_pings) = (false, None);
             self.send_spooled(slot, self.flow.output.event_window(), ctx);
@@ -329,6 +362,24 @@ impl Front {
         }
     }
 
+    /// Marks the large writes that the leader lacks, and returns the connection of the largest that was marked before.
+    /// A leader with a lower limit on requests closes the link at such a write, and would do so every time.
+    fn note_lost_writes(&mut self, proposals: &Proposals) -> Option<LinkId> {
+        let mut largest = None;
+        for (_, conn) in self.conns.iter_mut() {
+            let first = conn.first_unproposed(proposals.get(&conn.session).map_or(&[], Vec::as_slice));
+            for p in conn.pending.iter_mut().skip(first) {
+                if let RequestState::Write { submission: Some(write), .. } = &mut p.state
+                    && write.body.len() > ALWAYS_ACCEPTED_BYTES
+                    && core::mem::replace(&mut write.was_lost, true)
+                {
+                    largest = largest.max(Some((write.body.len(), conn.link)));
+                }
+            }
+        }
+        largest.map(|(_, link)| link)
+    }
+
     /// Submits the pending syncs again, and the writes that are not among `proposals`. Returns their number.
     fn resend(&mut self, slot: usize, proposals: &[TxnHeader], ctx: &mut FrontCtx<'_>) -> usize {
         let (is_learner, conn) = (self.is_learner(), &self.conns[slot]);
@@ -339,7 +390,7 @@ impl Front {
             match &p.state {
                 RequestState::Write { .. } | RequestState::Upgrade if i < first => {}
                 RequestState::Write { submission, .. } => {
-                    let Submission { code, body, ids } = &**submission.as_ref().expect("holds keep every write");
+                    let Submission { code, body, ids, .. } = &**submission.as_ref().expect("holds keep every write");
                     let ids = if *ids == conn.ids.len() { conn.ids.clone() } else { conn.ids[..*ids].into() };
                     plant!(ctx.cfg.mutants, ResendWithLaterIdentities => let ids = conn.ids.clone());
                     conn.submit_as(ids, (p.xid, *code), body, ctx.effects);

@@ -42,6 +42,7 @@ impl Front {
             ids: &conn.ids[..ids],
             auth: &ctx.cfg.features.auth,
             mutants: ctx.cfg.mutants,
+            join: ctx.cfg.join.as_ref(),
             max_results: self.flow.output.rooms().results,
             work: Cell::new(0),
         };

@@ -261,7 +261,8 @@ impl Front {
             && ctx.cfg.timing.failover_hold_ms > 0
             && ctx.cfg.ensemble.is_some()
         {
-            *submission = Some(Box::new(Submission { code: op, body: body.into(), ids: self.conns[slot].ids.len() }));
+            let ids = self.conns[slot].ids.len();
+            *submission = Some(Box::new(Submission { code: op, body: body.into(), ids, was_lost: false }));
         }
         self.flow.in_flight.add(state.load());
         self.conns[slot].pending.push_back(PendingRequest { xid, since: ctx.now.mono_ms, state });

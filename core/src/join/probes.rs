@@ -165,7 +165,9 @@ impl Probes {
                 });
                 return None;
             }
-            LinkEvent::Proved { .. } | LinkEvent::Drained(_) | LinkEvent::Refused => return None,
+            LinkEvent::Proved { .. } | LinkEvent::Drained(_) | LinkEvent::Refused | LinkEvent::Remembered => {
+                return None;
+            }
             LinkEvent::Closed => (probe.target, None),
             LinkEvent::Bytes(bytes) => {
                 probe.received.extend_from_slice(bytes);

@@ -22,6 +22,8 @@ pub(crate) struct Sighting {
     pub(crate) has_leader: bool,
     /// Whether its members have no address in common with this server's.
     pub(crate) is_apart: bool,
+    /// Whether that is new, and was seen at a remembered address.
+    pub(crate) is_unexpected: bool,
     pub(crate) has_older_members: bool,
 }
 
@@ -48,10 +50,10 @@ impl Greeting {
 
     /// Returns the relation to a server with the greeting `theirs`.
     pub(crate) fn relation(self, theirs: Option<Self>, seen: Sighting) -> Relation {
-        let is_elsewhere = seen.has_leader && seen.is_apart;
+        let is_elsewhere = (seen.has_leader && seen.is_apart) || seen.is_unexpected;
         let (Some(own), Some(theirs)) = (self.id, theirs) else {
             // Newer members may be this server's own, after a reconfiguration that has replaced every address.
-            let is_foreign = self.id.is_some() && is_elsewhere && seen.has_older_members;
+            let is_foreign = seen.is_unexpected || (self.id.is_some() && is_elsewhere && seen.has_older_members);
             return if is_foreign { Relation::Foreign } else { Relation::Unknown };
         };
         // An unused volume of another ensemble has nothing to lose, so it may join, and be joined.
@@ -88,7 +90,12 @@ mod tests {
     }
 
     fn sightings() -> impl Iterator<Item = Sighting> {
-        (0..8).map(|n| Sighting { has_leader: n & 1 > 0, is_apart: n & 2 > 0, has_older_members: n & 4 > 0 })
+        (0..8).map(|n| Sighting {
+            has_leader: n & 1 > 0,
+            is_apart: n & 2 > 0,
+            has_older_members: n & 4 > 0,
+            is_unexpected: false,
+        })
     }
 
     #[test]
@@ -111,10 +118,19 @@ mod tests {
     }
 
     #[test]
+    fn unexpected_server_at_a_remembered_address_counts_only_if_it_is_kin() {
+        let seen = Sighting { is_apart: true, is_unexpected: true, ..Sighting::default() };
+        for (mine, theirs) in greetings().flat_map(|mine| greetings().map(move |theirs| (mine, theirs))) {
+            let is_kin = mine.id.is_some() && mine.id == theirs.id;
+            assert_eq!(mine.relation(Some(theirs), seen), if is_kin { Relation::Kin } else { Relation::Foreign });
+            assert_eq!(mine.relation(None, seen), Relation::Foreign);
+        }
+    }
+
+    #[test]
     fn server_that_does_not_greet_is_trusted_unless_it_serves_elsewhere_with_older_members() {
         for (mine, seen) in greetings().flat_map(|mine| sightings().map(move |seen| (mine, seen))) {
-            let is_foreign =
-                mine.id.is_some() && seen == Sighting { has_leader: true, is_apart: true, has_older_members: true };
+            let is_foreign = mine.id.is_some() && seen.has_leader && seen.is_apart && seen.has_older_members;
             assert_eq!(mine.relation(None, seen), if is_foreign { Relation::Foreign } else { Relation::Unknown });
         }
     }

@@ -49,8 +49,6 @@ impl Clients {
     /// valid, because no later leader expires a session sooner than that one could have.
     fn last_contact(&self, state: &State, ctx: &Ctx<'_>) -> Millis {
         let in_role = match state {
-            // Closed connections would find no new leader before syncLimit, and lose sessions that ZooKeeper keeps.
-            _ if !state.has_fast_detection() => ctx.now.mono_ms,
             State::Leading(p) if p.zab.mode == Mode::Ensemble => p.zab.quorum_contact(ctx.now.mono_ms, ctx.verifier),
             State::Following(learner) => learner.last_contact(),
             _ => ctx.now.mono_ms,
@@ -117,7 +115,7 @@ impl Clients {
     pub(super) fn before_leaving_role(&mut self, state: &State, ctx: &mut Ctx<'_>) -> Loss {
         self.end_hold_at_snapshot(state, ctx);
         let contact = if holds_connections(ctx.cfg) { self.last_contact(state, ctx) } else { ctx.now.mono_ms };
-        Loss { contact, is_confirmed: state.has_fast_detection() }
+        Loss { contact, is_fast: state.has_fast_detection() }
     }
 
     /// Holds or closes the connections after a role has ended. `reloads` is whether the tree is about to be reloaded.

@@ -262,7 +262,7 @@ impl Peer {
                 LinkEvent::Closed => front.closed(link, ctx),
                 LinkEvent::Drained(n) => front.drained(link, n, ctx),
                 LinkEvent::Proved { scheme, id } => front.proved(link, scheme, id, ctx),
-                LinkEvent::Opened { .. } | LinkEvent::Refused => {}
+                LinkEvent::Opened { .. } | LinkEvent::Refused | LinkEvent::Remembered => {}
             });
         } else if self.on_probe_link(now, link, &event, out) {
             // A probe begins as an election connection, so this comes first.

@@ -345,7 +345,7 @@ impl Peer {
         let mut reload = false;
         match &mut self.state {
             State::Leading(leader) if leader.zab.mode == Mode::Ensemble => {
-                if loss.is_confirmed && leader.zab.established() && !leader.zab.is_leaving() {
+                if loss.is_fast && leader.zab.established() && !leader.zab.is_leaving() {
                     self.handover = Some(Handover::of(leader, loss.contact, ctx));
                 }
                 let zab = &mut leader.zab;

@@ -53,6 +53,8 @@ timers! {
     /// A learner's leader has been silent for another part of its timeout.
     Silence,
     PreVote,
+    /// A server that holds connections tells the others so.
+    Waiting,
     ReadOnly,
     Backoff,
     Purge,
@@ -90,6 +92,7 @@ impl Timer {
             Self::Learner => state.learner().map(|learner| learner.next_deadline(cfg)),
             Self::Silence => state.learner().and_then(Learner::silence_deadline),
             Self::PreVote => peer.pre_vote_deadline(),
+            Self::Waiting => front.notice_deadline(cfg),
             Self::ReadOnly => match state {
                 State::Looking { since, read_only: false } if peer.may_serve_read_only() => {
                     Some(since + cfg.timing.tick_ms.max(MIN_READ_ONLY_DELAY_MS))
@@ -144,6 +147,11 @@ impl Timer {
             }
             (Self::Passwords, _) => peer.review_passwords(now, false, out),
             (Self::PreVote, _) => peer.pre_vote(now, out),
+            (Self::Waiting, _) => {
+                let links = peer.election.as_mut().map(|election| &mut election.links);
+                let shared = links.and_then(|links| links.share_wait(now.mono_ms, &replica.verifier, out));
+                clients.front.share_hold(shared.unwrap_or(Millis::MIN), now.mono_ms, &replica.cfg);
+            }
             (Self::ReadOnly, _) => peer.serve_read_only(now, out),
             (Self::Backoff, _) => {
                 peer.backoff.clear();

@@ -12,7 +12,7 @@ mod virtual_znodes;
 use alloc::vec::Vec;
 use core::cell::Cell;
 
-use crate::config::Auth;
+use crate::config::{Auth, JoinOptions};
 use crate::error::ErrorCode;
 use crate::ids::{LinkId, SessionId, Zxid};
 use crate::jute::{JStr, Put, frame};
@@ -22,7 +22,7 @@ use crate::tree::{CONFIG_NODE, DataTree, NodeRef, acl};
 use crate::watch::{WatchManager, WatchMode, WatcherType};
 use crate::wire::client::{EventKind, MultiHeader, ReplyHeader, Request, Undecodable, encode_event};
 use crate::wire::opcode::{Opcode, ReadOp};
-use crate::wire::records::{Acl, Id, op, perm};
+use crate::wire::records::{Acl, Id, Stat, op, perm};
 pub(crate) use long_list::LongList;
 pub(crate) use parts::{Parts, paths};
 pub(crate) use staged::{Dialect as ReadDialect, StagedRead};
@@ -45,6 +45,8 @@ pub struct ReadContext<'a> {
     pub ids: &'a [Id<'static>],
     /// The authentication settings used for ACL checks.
     pub auth: &'a Auth,
+    /// The options of a server with `--join`, which decide what clients are told about the members.
+    pub join: Option<&'a JoinOptions>,
     /// The planted bugs that are enabled.
     pub mutants: Mutants,
     /// The maximum size of the results of a multiRead or getEphemerals, in bytes. A small request can name a large
@@ -233,8 +235,10 @@ impl<'a> ReadContext<'a> {
     fn data(&self, path: &str, out: &mut Vec<u8>) -> Result<(), ReadError> {
         let node = self.tree.node(path).ok_or(ErrorCode::NoNode)?;
         self.require(&node, perm::READ)?;
-        out.put_buffer(node.data());
-        node.stat().encode(out);
+        let published = self.join.filter(|_| path == CONFIG_NODE).and_then(|join| join.published(node.data()?));
+        let data = published.as_deref().or_else(|| node.data());
+        out.put_buffer(data);
+        Stat { data_length: data.unwrap_or_default().len() as i32, ..node.stat() }.encode(out);
         Ok(())
     }
 

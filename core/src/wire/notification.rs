@@ -174,6 +174,10 @@ impl PreVote {
     }
 }
 
+/// Quorate extension: says that the sender has lost its leader and does not serve yet (docs/protocol/quorum.md 19).
+/// Like a pre-vote, it has the form of a notification with an unknown state.
+pub const WAITING: &[u8; 32] = b"\0\0\0\x1cQRWT\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0";
+
 /// Quorate extension: names the ensemble that the sender's configuration is of, if it knows (docs/protocol/quorum.md
 /// 19). Like a [`PreVote`], it has the form of a notification with an unknown state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -1,4 +1,4 @@
-//! Tests which election connections count as silent, and are replaced.
+//! Tests which election connections count as silent, and are replaced, and whose votes count.
 
 use std::net::SocketAddr;
 
@@ -6,7 +6,7 @@ use quorate_core::config::{Configuration, Ensemble, PeerConfig};
 use quorate_core::election::links::{Announcement, Ctx, Links};
 use quorate_core::event::{Action, LinkEvent, Outbox, Port};
 use quorate_core::ids::{LinkId, Now, Sid, Zxid};
-use quorate_core::wire::notification::{ElectionHandshake, Vote, VoterState};
+use quorate_core::wire::notification::{ElectionHandshake, Notification, Vote, VoterState};
 
 /// Returns whether server 1 closes an old connection whose only recent frame is a notification with this state.
 fn is_closed_after_frame(state: i32) -> bool {
@@ -35,4 +35,28 @@ fn connection_with_valid_frames_is_kept() {
 #[test]
 fn connection_with_only_invalid_frames_is_replaced() {
     assert!(is_closed_after_frame(9));
+}
+
+/// Returns whether server 2 takes the vote of a server with these members that answers at the address of server 1.
+fn counts_vote(is_remembered: bool, theirs: &str) -> bool {
+    let members = Configuration::new(Ensemble::read("server.1=a:1:2\nserver.2=b:1:2").expect("members"));
+    let cfg = PeerConfig { sid: Sid(2), ensemble: Some(members.clone()), ..PeerConfig::default() };
+    let (mut links, mut out, mut frame) = (Links::new(&cfg, members), Outbox::new(), Vec::new());
+    let (state, vote) = (VoterState::Leading, Vote { leader: Sid(1), zxid: Zxid::ZERO, epoch: 0 });
+    Notification { state, vote, round: 1, version: 2, config: Some(theirs.as_bytes()) }.encode(&mut frame);
+    let own = Announcement { state: VoterState::Looking, vote, round: 1 };
+    let (ctx, mut counts) = (&mut Ctx { now: Now::default(), own, out: &mut out }, false);
+    links.send(Sid(1), ctx);
+    let Some(&Action::Connect { link, .. }) = ctx.out.actions().first() else { panic!("no attempt to connect") };
+    let opened = LinkEvent::Opened { port: Port::Election, remote: SocketAddr::from(([10, 0, 0, 1], 2)) };
+    for event in is_remembered.then_some(LinkEvent::Remembered).into_iter().chain([opened, LinkEvent::Bytes(&frame)]) {
+        links.on_link(link, event, ctx, &mut |_, _| counts = true);
+    }
+    counts
+}
+
+#[test]
+fn remembered_address_is_not_used_if_a_server_of_other_members_answers() {
+    let (same, other) = ("server.1=a:1:2\nserver.2=b:1:2\nversion=0", "server.1=x:1:2\nserver.2=y:1:2\nversion=0");
+    assert_eq!([counts_vote(true, same), counts_vote(false, other), counts_vote(true, other)], [true, true, false]);
 }

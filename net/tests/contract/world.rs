@@ -54,7 +54,7 @@ impl Machine for ScriptedMachine {
             Input::Tick => Seen::Tick,
             Input::Link { link, event: LinkEvent::Opened { port, remote } } => Seen::Opened(link, port, remote),
             Input::Link { link, event: LinkEvent::Bytes(bytes) } => Seen::Bytes(link, bytes.to_vec()),
-            Input::Link { event: LinkEvent::Proved { .. } | LinkEvent::Refused, .. } => return,
+            Input::Link { event: LinkEvent::Proved { .. } | LinkEvent::Refused | LinkEvent::Remembered, .. } => return,
             Input::Link { link, event: LinkEvent::Closed } => Seen::Closed(link),
             Input::Link { link, event: LinkEvent::Drained(n) } => Seen::Drained(link, n),
             Input::Disk { ticket: op_id, result } => Seen::Disk(op_id, result),

@@ -3,7 +3,7 @@
 use quorate_core::client::watches::WatchKind;
 use quorate_core::error::ErrorCode;
 use quorate_core::jute::JStr;
-use quorate_core::wire::client::{Create, MultiResult, Request, Response};
+use quorate_core::wire::client::{Create, MultiResult, Request, Response, virtual_znodes};
 use quorate_core::wire::records::{Acl, Id, Stat, op, perm};
 
 use crate::paths;
@@ -116,6 +116,16 @@ impl Client {
         let path = self.server_path(path)?;
         let request = Request::GetData { path: Some(path.as_str().into()), watch };
         self.ask(&request, watch.then_some((WatchKind::Data, &path)), values)
+    }
+
+    /// Returns the text of the ensemble's configuration, with the client ports that `--join` does not publish.
+    pub fn members(&self) -> Result<Option<Vec<u8>>> {
+        let root = self.at_root();
+        let found = match root.get(virtual_znodes::MEMBERS, false) {
+            Err(Error::Refused(ErrorCode::NoNode)) => root.get("/zookeeper/config", false),
+            found => found,
+        };
+        found.map(|(text, _)| text)
     }
 
     /// Returns the stat of a znode, or `None` if it does not exist (`exists`).

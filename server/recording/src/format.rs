@@ -153,6 +153,7 @@ pub(crate) fn put_call(out: &mut Vec<u8>, now: Now, call: &Call<'_>, last: &mut 
             LinkEvent::Bytes(_) => 5,
             LinkEvent::Closed => 6,
             LinkEvent::Refused => 15,
+            LinkEvent::Remembered => 16,
             LinkEvent::Drained(_) => 7,
             LinkEvent::Proved { .. } => 13,
         },
@@ -180,7 +181,7 @@ pub(crate) fn put_call(out: &mut Vec<u8>, now: Now, call: &Call<'_>, last: &mut 
                     put_bytes(out, scheme.as_bytes());
                     put_bytes(out, id.as_bytes());
                 }
-                LinkEvent::Closed | LinkEvent::Refused => {}
+                LinkEvent::Closed | LinkEvent::Refused | LinkEvent::Remembered => {}
                 LinkEvent::Drained(n) => put_number(out, *n as u64),
             }
         }
@@ -262,13 +263,14 @@ pub(crate) fn get_call<'a>(r: &mut Reader<'a>, last: &mut PreviousTime) -> Optio
         1 => return Some((now, Call::Start)),
         2 => return Some((now, Call::Flush)),
         3 => Input::Tick,
-        4..=7 | 13 | 15 => {
+        4..=7 | 13 | 15 | 16 => {
             let link = LinkId(u64::from_le_bytes(r.take(8)?.try_into().ok()?));
             let event = match tag {
                 4 => LinkEvent::Opened { port: port(r.byte()?)?, remote: get_address(r)? },
                 5 => LinkEvent::Bytes(r.bytes()?),
                 6 => LinkEvent::Closed,
                 15 => LinkEvent::Refused,
+                16 => LinkEvent::Remembered,
                 13 => LinkEvent::Proved { scheme: r.text()?, id: r.text()? },
                 _ => LinkEvent::Drained(usize::try_from(r.number()?).ok()?),
             };

@@ -42,6 +42,7 @@ kinds! {
     In(Link { event: LinkEvent::Drained(_), .. }),
     In(Link { event: LinkEvent::Closed, .. }),
     In(Link { event: LinkEvent::Refused, .. }),
+    In(Link { event: LinkEvent::Remembered, .. }),
     In(Disk { result: Ok(DiskReply::Done), .. }),
     In(Disk { result: Ok(DiskReply::Data(_)), .. }),
     In(Disk { result: Ok(DiskReply::Files(_)), .. }),
@@ -118,6 +119,7 @@ fn steps() -> Vec<(Now, Call<'static>)> {
         link(LinkEvent::Refused),
         admin(AdminCommand::PrepareRollback(true)),
         admin(AdminCommand::SocketMemory(5 << 20)),
+        link(LinkEvent::Remembered),
     ];
     (1..).map(|n| Now { mono_ms: START.mono_ms + 3 * n, wall_ms: START.wall_ms - 70 * n }).zip(calls).collect()
 }

@@ -251,10 +251,9 @@ impl<'a> Discovery<'a> {
         let (address, security) = (Address::parse(client).ok()?, self.security.clone());
         let settings = Settings { address, timeout: 5 * TIMEOUT, read_only: true, login: None, security };
         let session = Client::connect(settings, Box::new(|_| {})).ok()?;
-        let data =
-            session.wait_for_connection(TIMEOUT).ok().and_then(|()| session.get("/zookeeper/config", false).ok());
+        let data = session.wait_for_connection(TIMEOUT).ok().and_then(|()| session.members().ok());
         session.close();
-        Ensemble::read(&String::from_utf8_lossy(&data?.0?))
+        Ensemble::read(&String::from_utf8_lossy(&data??))
     }
 }
 

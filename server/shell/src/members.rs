@@ -130,7 +130,7 @@ fn run_with_session(client: &Client, options: &Members, four_letter: &FourLetter
 /// Reads the active configuration, after syncing with the leader.
 fn active_config(client: &Client) -> Outcome<Ensemble> {
     client.sync(CONFIG).at(CONFIG)?;
-    parse_config(client.get(CONFIG, false).at(CONFIG)?.0)
+    parse_config(client.members().at(CONFIG)?)
 }
 
 fn parse_config(data: Option<Vec<u8>>) -> Outcome<Ensemble> {

@@ -2,6 +2,7 @@
 #![cfg(not(feature = "mutants"))]
 
 mod bad_input;
+mod large_writes;
 mod one_ensemble;
 mod stored;
 
@@ -305,8 +306,11 @@ fn the_configuration_follows_a_new_client_port() {
     cluster.await_voters(2);
     let client = cluster.connect([2]);
     let lists_it = |data: &[u8]| String::from_utf8_lossy(data).contains(&format!(";127.0.0.1:{port}\n"));
-    wait_until("the new line", || {
-        client.get("/zookeeper/config", false).is_ok_and(|(data, _)| lists_it(&data.unwrap()))
-    });
+    wait_until("the new line", || client.members().is_ok_and(|data| lists_it(&data.unwrap())));
+    // Curator would take any client address from this znode.
+    let (published, stat) = client.get("/zookeeper/config", false).unwrap();
+    let published = String::from_utf8(published.unwrap()).unwrap();
+    assert!(published.matches(":participant\n").count() == 2 && !published.contains(';'), "{published}");
+    assert_eq!(published.len(), stat.data_length as usize);
     eventually("the new port to serve", || crate::support::server_mode(localhost(port)));
 }

@@ -10,11 +10,11 @@ use quorate_core::config::Timing;
 use quorate_core::error::CloseReason;
 use quorate_core::event::{AdminCommand, Event, Input, LinkEvent, Port, Role};
 use quorate_core::ids::{Epoch, LinkId, Millis, SessionId};
+use quorate_core::wire::notification::WAITING;
 
 use super::{Findings, Judge};
-use crate::check::trigger::Exception;
 use crate::spec::quorum::is_quorum_of;
-use crate::spec::{FaultKind, RunSpec, setup};
+use crate::spec::{FaultKind, RunSpec};
 use crate::world::World;
 use crate::world::hook::{Finding, Moment};
 use crate::world::network::ConnId;
@@ -39,8 +39,10 @@ struct Server {
     is_replaced: bool,
     /// When it last received bytes from a leader or a learner.
     heard_at: Millis,
-    /// When it last did anything towards a leader, apart from voting again.
+    /// When it last did anything towards a leader, apart from voting again, or heard that another server waits too.
     active_at: Millis,
+    /// The last bytes of each election connection since it stopped serving, in which such a notice may begin.
+    tails: BTreeMap<LinkId, Vec<u8>>,
     /// Whether an election has ended since it stopped serving.
     has_elected: bool,
     /// When it must have drained its clients, if it was told to stop.
@@ -92,7 +94,9 @@ impl Judge for Failover {
     fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>, findings: &mut Findings) {
         match *moment {
             Moment::Started(n) => self.servers[n] = Server::default(),
-            Moment::Input(n, &Input::Link { link, event: LinkEvent::Bytes(_) }) => self.observe_bytes(world, n, link),
+            Moment::Input(n, &Input::Link { link, event: LinkEvent::Bytes(bytes) }) => {
+                self.observe_bytes(world, n, link, bytes);
+            }
             Moment::Input(n, Input::Admin(AdminCommand::Shutdown)) => self.observe_shutdown(world, n),
             Moment::Input(n, Input::Disk { .. }) => self.servers[n].active_at = own_ms(world, n),
             Moment::Event(n, event) => self.observe_event(world, n, event, findings),
@@ -125,11 +129,20 @@ impl Failover {
     }
 
     /// Records that server `n` reads from a link.
-    fn observe_bytes(&mut self, world: &World<'_>, n: usize, link: LinkId) {
+    fn observe_bytes(&mut self, world: &World<'_>, n: usize, link: LinkId, bytes: &[u8]) {
         match (world.nodes[n].port_of(link), world.nodes[n].find(link)) {
             (Some(Port::Quorum), _) => {
                 let server = &mut self.servers[n];
                 (server.heard_at, server.active_at) = (own_ms(world, n), own_ms(world, n));
+            }
+            (Some(Port::Election), _) if world.nodes[n].server().is_some_and(|peer| peer.front().is_holding()) => {
+                let Server { tails, active_at, .. } = &mut self.servers[n];
+                let tail = tails.entry(link).or_default();
+                tail.extend_from_slice(bytes);
+                if tail.array_windows().any(|frame| frame == WAITING) {
+                    *active_at = own_ms(world, n);
+                }
+                tail.drain(..tail.len().saturating_sub(WAITING.len() - 1));
             }
             (Some(Port::Client), Some((id, _))) => self.expiries.observe_client_bytes(world, id),
             _ => {}
@@ -147,6 +160,7 @@ impl Failover {
         let server = &mut self.servers[n];
         if event.begins_service() {
             server.unserved_since = None;
+            server.tails.clear();
             server.heard_at = own_ms(world, n);
         }
         match event {
@@ -204,22 +218,16 @@ impl Failover {
             }
             _ if server.unserved_since.is_some() => true,
             // The role is the one after the step, which may have ended read-only mode after this frame.
-            _ if server.is_read_only || !setup::requires_contact(world.spec) => false,
+            _ if server.is_read_only => false,
             (Role::Following | Role::Observing, _) | (Role::Leading, Some(_)) => true,
             _ => false,
         };
         let may_be_local =
             world.spec.topology.local_sessions && !peer.tree().sessions().contains_key(&world.clients[c].session());
         let limit = silence_limit(world.clients[c].timeout_ms(), may_be_local, &peer.config().timing);
-        // Fast detection begins when the last ZooKeeper server leaves, and takes the contact until then for granted.
-        let unconfirmed_ms = peer.config().timing.tick_ms * (peer.config().timing.sync_limit + 1);
-        let may_be_unconfirmed = !world.mixed.zookeepers.is_empty() && silence <= limit + unconfirmed_ms;
         let rule = if server.unserved_since.is_some() && peer.config().timing.leader_timeout_ms == 0 {
             "it has no leader".to_owned()
-        } else if needs_contact
-            && silence > limit
-            && !findings.exceptions.allow(Exception::ZooKeeperServer, may_be_unconfirmed)
-        {
+        } else if needs_contact && silence > limit {
             format!("it has heard from no other server for {silence} ms, over half of the session timeout")
         } else {
             return self.expiries.check_session_lives(world, n, c, findings);

@@ -294,11 +294,6 @@ pub(crate) fn leader_timeout_ms(spec: &RunSpec) -> Option<Millis> {
     Some(configured_leader_timeout_ms(spec)).filter(|ms| *ms > 0 && spec.topology.zookeeper.is_empty())
 }
 
-/// Returns whether a server with seamless failover must close the connections that lack confirmed contact.
-pub(crate) fn requires_contact(spec: &RunSpec) -> bool {
-    leader_timeout_ms(spec).is_some()
-}
-
 /// Makes a server manage its own membership among `all` servers, by a size that the world tells it.
 pub(crate) fn join(all: &Ensemble, cfg: &mut PeerConfig) {
     let hosts: Vec<&str> = all.members.iter().flat_map(Member::hosts).collect();

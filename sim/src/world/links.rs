@@ -66,7 +66,8 @@ impl World<'_> {
             Resolved::Current(address) | Resolved::Remembered(address) => Some(address),
             Resolved::Unknown(_) => None,
         };
-        if matches!(resolved, Resolved::Remembered(_)) {
+        let is_remembered = matches!(resolved, Resolved::Remembered(_));
+        if is_remembered {
             self.triggers.reach(Case::RememberedAddress);
         }
         // Nothing answers at an address that a machine has left.
@@ -76,7 +77,7 @@ impl World<'_> {
         let to = target.unwrap_or(n);
         let Some(id) = self.connection_of(n, dial, to) else { return };
         if let Some(conn) = self.net.get(id) {
-            conn.ends[1].host = to as u32;
+            (conn.ends[1].host, conn.is_remembered) = (to as u32, is_remembered);
         }
         if is_vacant {
             self.queue.push(self.now + SYN_TIMEOUT_US, SimEvent::Refuse(id));
@@ -726,9 +727,12 @@ impl World<'_> {
             self.client_opened(host - self.servers(), id);
             return;
         }
-        let Some(other) = self.net.get(id).map(|c| c.ends[1]) else { return };
+        let Some((other, is_remembered)) = self.net.get(id).map(|c| (c.ends[1], c.is_remembered)) else { return };
         if !self.is_external(end) && self.nodes[host].incarnation == end.incarnation {
             let remote = SocketAddr::new(self.address(other.host), crate::base::names::port_number(port));
+            if is_remembered {
+                self.step(host, Input::Link { link: end.link, event: LinkEvent::Remembered });
+            }
             self.step(host, Input::Link { link: end.link, event: LinkEvent::Opened { port, remote } });
             self.queue_drain(host, id, 0);
             self.schedule_drain(host);

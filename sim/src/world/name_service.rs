@@ -8,12 +8,11 @@ use std::mem;
 use quorate_core::event::Port;
 use quorate_core::ids::{LinkId, Millis};
 use quorate_core::machine::Machine as _;
-use quorate_core::names::{Lookup, NameAction, Names, Resolved};
+use quorate_core::names::{NameAction, Names, Resolved};
 
 use super::World;
 use crate::base::names::{host_name, server};
 use crate::spec::Lookups;
-use crate::world::network::Conn;
 
 /// A machine at one of its IP addresses.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -118,14 +117,7 @@ impl World<'_> {
         let now = self.nodes[n].clock.now(self.now).mono_ms;
         let members = process.server().map_or(&[][..], |peer| peer.members());
         resolver.names.refresh(now, members.iter().flat_map(|member| member.hosts()));
-        loop {
-            let (net, nodes) = (&self.net, &self.nodes);
-            let is_connected = |at: &Address| {
-                let joins =
-                    |conn: &Conn| [n, at.host].iter().all(|host| conn.ends.iter().any(|e| e.host as usize == *host));
-                nodes[at.host].moves == at.moves && net.all().any(|(_, conn)| !conn.connecting && joins(conn))
-            };
-            let Some(action) = self.resolvers[n].names.poll(now, is_connected) else { return };
+        while let Some(action) = self.resolvers[n].names.poll(now) {
             match action {
                 NameAction::LookUp(host) => self.look_up(n, host),
                 NameAction::Answer(dial, resolved) => self.connect(n, dial, &resolved),
@@ -143,13 +135,12 @@ impl World<'_> {
                 self.faults.mark_effective(fault_id);
             }
             match outage.lookups {
-                Lookups::Fail => return resolver.names.on_lookup(&host, Lookup::Failed(String::new())),
-                Lookups::Deny => found = None,
+                Lookups::Fail | Lookups::Deny => found = None,
                 Lookups::Hang => return resolver.hanging.push(host),
                 Lookups::Stale => found = stale,
             }
         }
-        resolver.names.on_lookup(&host, found.map_or(Lookup::Denied(String::new()), Lookup::Found));
+        resolver.names.on_lookup(&host, found.ok_or_else(String::new));
     }
 
     fn address_of_name(&self, name: usize) -> Option<Address> {

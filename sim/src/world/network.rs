@@ -121,6 +121,8 @@ pub(crate) struct Conn {
     pub(crate) connecting: bool,
     /// Whether a closed end sends no reset when more data arrives.
     pub(crate) silent: bool,
+    /// Whether it goes to an address from an earlier lookup.
+    pub(crate) is_remembered: bool,
     /// The checksums of the ends that have them.
     pub(super) checked: [Option<Box<CheckedEnd>>; 2],
 }
@@ -272,22 +274,15 @@ impl Network {
             Port::Election => WINDOW,
         };
         let dirs = [(); 2].map(|()| Direction { window, ..Direction::default() });
+        let (silent, is_remembered, checked) = (false, false, [None, None]);
+        let new = Conn { generation: 0, port, ends, dirs, connecting: true, silent, is_remembered, checked };
         if let Some(slot) = self.free.pop() {
-            let conn = &mut self.conns[slot as usize];
-            let generation = conn.generation;
-            *conn = Conn { generation, port, ends, dirs, connecting: true, silent: false, checked: [None, None] };
+            let generation = self.conns[slot as usize].generation;
+            self.conns[slot as usize] = Conn { generation, ..new };
             return ConnId { slot, generation };
         }
         let slot = self.conns.len() as u32;
-        self.conns.push(Conn {
-            generation: 0,
-            port,
-            ends,
-            dirs,
-            connecting: true,
-            silent: false,
-            checked: [None, None],
-        });
+        self.conns.push(new);
         ConnId { slot, generation: 0 }
     }
 

@@ -133,6 +133,7 @@ impl CoreAndModel {
         let mut body = Vec::new();
         request.encode_body(&mut body);
         let mut reading = ReadContext {
+            join: None,
             max_results: usize::MAX,
             work: 0.into(),
             zxid: self.tree.last_zxid(),

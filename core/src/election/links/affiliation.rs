@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{Links, Remote};
+use super::{LinkState, Links, Remote};
 use crate::config::Ensemble;
 use crate::error::CloseReason;
 use crate::event::Outbox;
@@ -29,15 +29,28 @@ impl Links {
         self.affiliation.map_or(0, |own| out.send_with(link, |buf| Affiliation(own).encode(buf)))
     }
 
+    /// Records that `link` leads to a remembered address, which may have passed to another machine.
+    pub(super) fn distrust(&mut self, link: LinkId) {
+        if let Some(&LinkState::Dialing(sid)) = self.links.get(&link).map(|link| &link.kind) {
+            self.remotes.or_default(sid).remembered = Some(link);
+        }
+    }
+
     /// Records what a notification shows about its sender's ensemble, and returns the relation to it.
     pub(super) fn note_affiliation(&mut self, sid: Sid, n: &Notification<'_>) -> Relation {
         let text = n.config.filter(|text| **text != self.text.config[..]);
         let theirs = text.and_then(|text| Ensemble::read(core::str::from_utf8(text).ok()?));
         let has_own_quorum = |theirs: &Ensemble| theirs.bypasses(sid, self.ensemble.voters());
-        self.remotes.or_default(sid).has_own_quorum = theirs.as_ref().is_some_and(has_own_quorum);
-        self.remotes.or_default(sid).seen = Sighting {
+        let is_apart = theirs.as_ref().is_some_and(|theirs| !self.ensemble.shares_a_member_with(theirs));
+        let remote = self.remotes.or_default(sid);
+        if remote.remembered != remote.channel {
+            remote.was_apart = is_apart;
+        }
+        remote.has_own_quorum = theirs.as_ref().is_some_and(has_own_quorum);
+        remote.seen = Sighting {
             has_leader: n.state != VoterState::Looking,
-            is_apart: theirs.as_ref().is_some_and(|theirs| !self.ensemble.shares_a_member_with(theirs)),
+            is_apart,
+            is_unexpected: is_apart && !remote.was_apart,
             has_older_members: theirs.is_some_and(|theirs| theirs.version < self.ensemble.version),
         };
         self.relation(sid)

@@ -1,7 +1,7 @@
 //! Until when a connection is served or held (docs/failover.md).
 //!
 //! A server leaves its role only on evidence, and serves until then, which rides out a stall. So a hold need not know
-//! its cause, only whether it advances.
+//! its cause, only whether it advances, or whether a quorum waits as well.
 
 use crate::config::Timing;
 use crate::ids::Millis;
@@ -12,7 +12,7 @@ pub(super) struct Facts {
     /// The session's timeout as granted, or as in the tree if that is shorter.
     pub(super) timeout: Millis,
     pub(super) is_local: bool,
-    /// The last confirmed contact. Without fast detection, a server counts as in contact until its role ends.
+    /// The last confirmed contact.
     pub(super) contact: Millis,
     pub(super) held: Option<Held>,
 }
@@ -20,10 +20,22 @@ pub(super) struct Facts {
 /// The further facts of a held connection.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Held {
-    /// When the hold began, or last got further than ever before.
+    /// When the wait for a leader began.
+    pub(super) began: Millis,
+    /// When the hold began, last got further than ever before, or was last shared by a quorum.
     pub(super) progress: Millis,
     /// Without fast detection no ping is answered, and this is when the client last got a reply.
     pub(super) silent_since: Option<Millis>,
+}
+
+/// Returns the time after which ZooKeeper lets its clients go, or `quorate.failoverHold` if that is longer.
+pub(super) fn longest_hold(timing: &Timing) -> Millis {
+    (timing.tick_ms * timing.sync_limit.max(1)).max(timing.failover_hold_ms)
+}
+
+/// Returns the time between two notices that a server waits. Most leader changes end before the first.
+pub(super) fn notice_interval(timing: &Timing) -> Millis {
+    (timing.failover_hold_ms / 4).max(25)
 }
 
 /// Returns when the connection is closed, unless the facts change.
@@ -35,10 +47,10 @@ pub(super) fn close_at(facts: Facts, timing: &Timing) -> Millis {
     let half = (timeout / 2).max(timing.tick_ms);
     // A local session holds no lock.
     let lock = contact + if is_local { half.max(sync_ms) } else { half };
-    let Some(Held { progress, silent_since }) = held else { return lock };
+    let Some(Held { began, progress, silent_since }) = held else { return lock };
 
     // A local session ends with its connection, so it is worth the wait while the hold advances.
-    let stall = if is_local { Millis::MAX } else { contact + sync_ms.max(timing.failover_hold_ms) };
+    let stall = if is_local { Millis::MAX } else { began + longest_hold(timing) };
     let (least, silent) = match silent_since {
         // The client needs time to move before it gives up a silent server.
         Some(since) => (progress, since + half),
@@ -61,7 +73,7 @@ mod tests {
     }
 
     fn held(timeout: Millis, is_local: bool, progress: Millis) -> Facts {
-        Facts { timeout, is_local, contact: 0, held: Some(Held { progress, silent_since: None }) }
+        Facts { timeout, is_local, contact: 0, held: Some(Held { began: 0, progress, silent_since: None }) }
     }
 
     /// Returns every combination of facts and settings, with the last contact at 0.
@@ -70,7 +82,8 @@ mod tests {
         for (tick_ms, hold_ms) in [(2000, 2000), (2000, 1), (2000, 30_000), (50, 2000)] {
             for timeout in [1, 100, 4000, 6000, 9000, 18_000, 40_000, i32::MAX.into()] {
                 let holds = [0, 600, 2500, 9999, 10_000, 60_000].into_iter().flat_map(|progress| {
-                    [None, Some(-9000), Some(-1), Some(0)].map(|silent_since| Some(Held { progress, silent_since }))
+                    [None, Some(-9000), Some(-1), Some(0)]
+                        .map(|silent_since| Some(Held { began: 0, progress, silent_since }))
                 });
                 for held in holds.chain([None]) {
                     let facts = [false, true].map(|is_local| Facts { timeout, is_local, contact: 0, held });
@@ -128,6 +141,7 @@ mod tests {
             let at = close_at(facts, &timing);
             let later = |contact: Millis, ms: Millis| {
                 let shift = |held: Held| Held {
+                    began: held.began + ms,
                     progress: held.progress + ms,
                     silent_since: held.silent_since.map(|at| at + ms),
                 };

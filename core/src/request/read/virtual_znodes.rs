@@ -7,7 +7,8 @@ use super::{ReadContext, ReadError};
 use crate::config::PeerConfig;
 use crate::error::ErrorCode;
 use crate::jute::{Put, frame};
-use crate::wire::client::virtual_znodes::{KIND, LIMITS, PREFIX, WriteLimits, kind};
+use crate::tree::CONFIG_NODE;
+use crate::wire::client::virtual_znodes::{KIND, LIMITS, MEMBERS, PREFIX, WriteLimits, kind};
 use crate::wire::client::{ReplyHeader, Request};
 use crate::wire::records::{Stat, op, perm};
 
@@ -42,6 +43,9 @@ impl ReadContext<'_> {
             let node = self.tree.node(path).ok_or(ErrorCode::NoNode)?;
             self.require(&node, perm::READ).map(|()| node)
         };
+        if path == MEMBERS {
+            return readable(CONFIG_NODE).map(|node| String::from_utf8_lossy(node.data().unwrap_or_default()).into());
+        }
         if path != LIMITS {
             return readable(path.strip_prefix(KIND).ok_or(ErrorCode::NoNode)?).map(|node| kind(node.owner()));
         }

@@ -1,4 +1,4 @@
-//! The virtual znodes through which a server tells an online restore what ZooKeeper's protocol has no field for
+//! The virtual znodes through which a server tells Quorate's tools what ZooKeeper's protocol has no field for
 //! (docs/protocol/client.md 5.6). They are in no tree, so every other server answers that they do not exist.
 
 use alloc::format;
@@ -13,6 +13,8 @@ pub const PREFIX: &str = "/zookeeper/quorate/";
 pub const LIMITS: &str = "/zookeeper/quorate/limits";
 /// Followed by the path of a znode, this names a znode whose value is that znode's [`kind`].
 pub const KIND: &str = "/zookeeper/quorate/kind";
+/// The znode whose value is that of `/zookeeper/config`, always with the client ports.
+pub const MEMBERS: &str = "/zookeeper/quorate/members";
 const MZXID: &str = "/zookeeper/quorate/mzxid/";
 
 /// Describes a znode's kind.

@@ -534,7 +534,7 @@ impl Leader {
                 h.has_tiny_queue = ctx.cfg.knobs.has(Knob::TinyLearnerQueues);
                 self.handlers.insert(link, Box::new(h));
             }
-            LinkEvent::Proved { .. } | LinkEvent::Refused => {}
+            LinkEvent::Proved { .. } | LinkEvent::Refused | LinkEvent::Remembered => {}
             LinkEvent::Bytes(bytes) => {
                 self.with_handler(link, ctx, |leader, h, ctx| leader.on_bytes(h, bytes, ctx));
                 self.after_bytes(link, ctx);

@@ -43,10 +43,6 @@ impl Learner {
             (self.beat_at < Millis::MAX) == (is_syncing && self.leader_pings()),
             "heartbeats run from LEADERINFO until UPTODATE, if the leader expects them"
         );
-        invariant!(
-            self.confirmed_ms.is_some() == self.leader_confirms_contact(),
-            "only confirmed contact counts under a leader that reports it"
-        );
         let Some(conn) = &self.conn else { return Ok(()) };
         let waits = disk.is_busy() || disk.snapshot_holds_writes();
         invariant!(!conn.paused || waits, "a learner stops reading only to wait for its disk");

@@ -83,8 +83,8 @@ pub struct Learner {
     deadline: Millis,
     heard_ms: Millis,
     silence: heartbeats::Silence,
-    /// The latest time as of which a quorum has confirmed the leader; `None` if the leader does not report that.
-    confirmed_ms: Option<Millis>,
+    /// The latest time as of which a quorum has confirmed the leader.
+    contact_ms: Millis,
     pub(crate) epoch: Epoch,
     /// What the leader has announced in LEADERINFO, if it runs Quorate.
     extension: Option<LeaderExtension>,
@@ -159,7 +159,7 @@ impl Learner {
             deadline: Self::connect_deadline(ctx),
             heard_ms: ctx.now.mono_ms,
             silence: heartbeats::Silence::default(),
-            confirmed_ms: None,
+            contact_ms: Millis::MIN,
             epoch: 0,
             extension: None,
             beat_at: Millis::MAX,
@@ -216,8 +216,8 @@ impl Learner {
         self.is_synced() && self.replace_at.is_none()
     }
     /// Returns the last contact that a quorum has confirmed. With a leader that does not report that, any bytes count.
-    pub(crate) fn last_contact(&self) -> Millis {
-        self.confirmed_ms.unwrap_or(self.heard_ms)
+    pub(crate) const fn last_contact(&self) -> Millis {
+        self.contact_ms
     }
     /// Returns whether UPTODATE has been received.
     const fn is_synced(&self) -> bool {
@@ -275,9 +275,12 @@ impl Learner {
     pub fn on_link(&mut self, event: LinkEvent<'_>, ctx: &mut Ctx<'_>) {
         match event {
             LinkEvent::Opened { .. } => self.send_learner_info(ctx),
-            LinkEvent::Proved { .. } | LinkEvent::Refused => {}
+            LinkEvent::Proved { .. } | LinkEvent::Refused | LinkEvent::Remembered => {}
             LinkEvent::Bytes(bytes) => {
                 self.hear(ctx.now.mono_ms);
+                if self.epoch > 0 && !self.leader_confirms_contact() {
+                    self.contact_ms = ctx.now.mono_ms;
+                }
                 self.on_bytes(bytes, ctx);
             }
             LinkEvent::Drained(n) => {
@@ -437,7 +440,6 @@ impl Learner {
             self.check_old_epoch(p.zxid, ctx);
             return Err(CloseReason::Misbehaved(ProtocolError::StaleEpoch));
         }
-        self.confirmed_ms = self.leader_confirms_contact().then_some(Millis::MIN);
         if self.may_be_counted() {
             self.learner_kind = LearnerKind::Follower;
         }
@@ -560,7 +562,7 @@ impl Learner {
                 self.relay_contact(ctx);
             }
             PacketKind::Contact => {
-                self.confirmed_ms = self.confirmed_ms.map(|known| known.max(p.zxid.0.min(ctx.now.mono_ms)));
+                self.contact_ms = self.contact_ms.max(p.zxid.0.min(ctx.now.mono_ms));
                 self.relay_contact(ctx);
             }
             PacketKind::Revalidate => {

@@ -114,7 +114,7 @@ impl Machine for Scripted {
             Input::Tick => Fact::Tick,
             Input::Link { link, event: LinkEvent::Opened { port, remote } } => Fact::Opened(link, port, remote),
             Input::Link { link, event: LinkEvent::Bytes(bytes) } => Fact::Bytes(link, bytes.to_vec()),
-            Input::Link { event: LinkEvent::Proved { .. } | LinkEvent::Refused, .. } => return,
+            Input::Link { event: LinkEvent::Proved { .. } | LinkEvent::Refused | LinkEvent::Remembered, .. } => return,
             Input::Link { link, event: LinkEvent::Closed } => Fact::Closed(link),
             Input::Link { link, event: LinkEvent::Drained(n) } => Fact::Drained(link, n),
             Input::Disk { ticket, result } => Fact::Disk(ticket, result),

@@ -112,7 +112,7 @@ impl<'p> Lane<'p> {
                         self.links.remove(link);
                         self.wire.released(link.0);
                     }
-                    LinkEvent::Proved { .. } | LinkEvent::Drained(_) | LinkEvent::Refused => {}
+                    LinkEvent::Proved { .. } | LinkEvent::Drained(_) | LinkEvent::Refused | LinkEvent::Remembered => {}
                 }
                 self.flush_messages();
             }

@@ -317,6 +317,7 @@ fn call_text(call: &Call<'_>) -> String {
             LinkEvent::Drained(n) => format!("link {:#x}: {n} bytes written", link.0),
             LinkEvent::Closed => format!("link {:#x}: closed", link.0),
             LinkEvent::Refused => format!("link {:#x}: refused", link.0),
+            LinkEvent::Remembered => format!("link {:#x}: to a remembered address", link.0),
             LinkEvent::Proved { scheme, id } => format!("link {:#x}: authenticated as {scheme}:{id}", link.0),
             LinkEvent::Opened { port, remote } => format!("link {:#x}: opened, {port:?} port, {remote}", link.0),
         },

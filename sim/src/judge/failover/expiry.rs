@@ -89,7 +89,6 @@ impl Expiries {
             && timeout + 3 >= world.ticks(2)
             && !findings.exceptions.allow(Exception::UnsettledSession, client.may_have_ended())
             && !findings.exceptions.allow(Exception::ZooKeeperServer, !world.mixed.zookeepers.is_empty())
-            && crate::spec::setup::requires_contact(world.spec)
             && !findings.exceptions.allow(Exception::ClockRate, world.relaxations.has_bad_clock)
         {
             let happened = format!("the server sends a frame to client {}", c + 1);

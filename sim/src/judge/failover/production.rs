@@ -17,7 +17,7 @@ use crate::world::World;
 /// Returns the contact that the network has recorded, if nothing else in the run ends connections or sessions.
 fn contacts<'a>(world: &'a World<'_>) -> Option<&'a Contacts> {
     let spec = world.spec;
-    let is_plain = || is_undisturbed(spec) && setup::requires_contact(spec);
+    let is_plain = || is_undisturbed(spec) && setup::leader_timeout_ms(spec).is_some();
     let applies = spec.settings.is_production() && !world.relaxations.has_bad_clock && is_plain();
     world.journal.ledger.as_ref().filter(|_| applies).map(|ledger| &ledger.contacts)
 }

@@ -191,7 +191,10 @@ impl Leader {
                         self.remove(i);
                         self.news.has_lost_link = true;
                     }
-                    LinkEvent::Opened { .. } | LinkEvent::Proved { .. } | LinkEvent::Refused => {}
+                    LinkEvent::Opened { .. }
+                    | LinkEvent::Proved { .. }
+                    | LinkEvent::Refused
+                    | LinkEvent::Remembered => {}
                 }
             }
             Input::Admin(AdminCommand::HandOver(to)) => self.news.transfer_requests.push(to),

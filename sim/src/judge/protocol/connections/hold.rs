@@ -242,7 +242,8 @@ impl Server {
             Fallback::LocalSession => has_lost_leader && features.local_sessions && service.lacks_refusals,
             // C13 and C15 judge the times.
             Fallback::Deadline => has_lost_leader || is_held,
-            Fallback::NoContact => peer.config().timing.leader_timeout_ms > 0 && service.has_leader(),
+            Fallback::NoContact => service.has_leader(),
+            Fallback::LargeWrite => is_held && conn.requests.iter().any(Request::is_write),
             Fallback::Snapshot => {
                 let is_behind = peer.applied_zxid() < peer.logged_zxid() && peer.applied_zxid().epoch() < service.epoch;
                 service.may_replace_tree || peer.role() == Role::Recovering || (service.has_begun && is_behind)
