@@ -126,7 +126,7 @@ fn refused(code: ErrorCode, path: &str) -> Failure {
             Failure::new("Another reconfiguration is in progress -- concurrent reconfigs not supported (yet)")
         }
         ErrorCode::NewConfigNoQuorum => Failure::new(
-            "No quorum of new config is connected and up-to-date with the leader of last commmitted config - try \
+            "No quorum of new config is connected and up-to-date with the leader of last committed config - try \
              invoking reconfiguration after new servers are connected and synced",
         ),
         ErrorCode::ReconfigDisabled => Failure::new(keeper_error("Reconfig is disabled", path))

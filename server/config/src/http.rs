@@ -61,6 +61,10 @@ impl HttpSettings {
     pub const fn is_secure(&self) -> bool {
         self.enabled && (self.only_tls || self.both)
     }
+    /// Whether one port serves the metrics over both HTTP and HTTPS.
+    pub(crate) fn shares_metrics_port(&self) -> bool {
+        self.secure_metrics_port.is_some_and(|port| port != 0 && self.metrics_port == Some(port))
+    }
     /// Resolves the settings into the ports to open.
     #[must_use]
     pub fn finish(self) -> Http {
@@ -74,6 +78,7 @@ impl HttpSettings {
         let ports = [self.metrics_port, self.secure_metrics_port];
         let exports = self.exporter.unwrap_or(ports != [None; 2]);
         let metrics = exports && (self.metrics_port.is_some() || self.secure_metrics_port.is_none());
+        let metrics = metrics && !self.shares_metrics_port();
         let host = if self.is_requested { self.host } else { Some("127.0.0.1".to_owned()) };
         Http {
             admin: admin.then(|| port(host, self.port, 8080)),

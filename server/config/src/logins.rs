@@ -183,7 +183,7 @@ impl ConfigBuilder<'_> {
             return;
         }
         if !users.is_empty() && self.is_fips_mode_set() {
-            self.warn("fips-mode", "clients can log in with DIGEST-MD5, which ZooKeeper 3.9.6 refuses in this mode");
+            self.warn("fips-mode", "clients can log in with DIGEST-MD5, which ZooKeeper refuses in this mode");
         }
         if let Some(password) = settings.super_password.0.clone().filter(|_| configured)
             && let Some(known) = users.iter_mut().rev().find(|(user, _)| user == "super")

@@ -204,7 +204,7 @@ impl ConfigBuilder<'_> {
             [false, false] => ClientAuth::None,
         };
         let settings = TlsSettings { client_auth, ..http.metrics_tls.clone() };
-        self.http_keys(PortGroup::Metrics, settings, true, None)
+        self.http_keys(PortGroup::Metrics, settings, !http.shares_metrics_port(), None)
     }
 
     fn http_keys(

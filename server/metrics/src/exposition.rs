@@ -137,7 +137,8 @@ pub struct LabelledSummary {
 }
 
 const BASIC_QUANTILES: &[(&str, f64)] = &[("0.5", 0.5)];
-const ADVANCED_QUANTILES: &[(&str, f64)] = &[("0.5", 0.5), ("0.9", 0.9), ("0.99", 0.99)];
+/// ZooKeeper has 0.9 before version 3.10, and 0.95 since.
+const ADVANCED_QUANTILES: &[(&str, f64)] = &[("0.5", 0.5), ("0.9", 0.9), ("0.95", 0.95), ("0.99", 0.99)];
 
 /// Returns all counters that this server measures.
 fn counted() -> impl Iterator<Item = Counter> {
@@ -181,10 +182,13 @@ impl Metrics {
             write_header(&mut out, name, "gauge");
         }
         for counter in Counter::ALL {
-            if counted().any(|known| known == *counter) {
-                family(&mut out, counter.name(), "counter", MetricValue::Whole(self.counter(*counter)));
-            } else {
-                write_header(&mut out, counter.name(), "counter");
+            let is_counted = counted().any(|known| known == *counter);
+            for name in exported_names(counter.name(), "counter") {
+                if is_counted {
+                    family(&mut out, &name, "counter", MetricValue::Whole(self.counter(*counter)));
+                } else {
+                    write_header(&mut out, &name, "counter");
+                }
             }
         }
         for (basic, values) in Basic::ALL.iter().zip(&self.basic) {
@@ -209,9 +213,11 @@ impl Metrics {
 impl Labelled {
     /// Appends the metric in the Prometheus text format.
     pub fn print(&self, out: &mut String) {
-        write_header(out, self.name, self.kind);
-        for (key, value) in &self.values {
-            let _ = writeln!(out, "{}{{key=\"{}\"}} {value}", self.name, escaped(key));
+        for name in exported_names(self.name, self.kind) {
+            write_header(out, &name, self.kind);
+            for (key, value) in &self.values {
+                let _ = writeln!(out, "{name}{{key=\"{}\"}} {value}", escaped(key));
+            }
         }
     }
     /// Returns the metric's `mntr` keys, without the prefix `zk_`, and their values.
@@ -233,6 +239,13 @@ impl LabelledSummary {
         with_keys(&self.values)
             .flat_map(|(key, spread)| Summary::from_histogram(spread).keys(&format!("{key}_{}", self.name), false))
     }
+}
+
+/// Returns a metric's names in Prometheus. ZooKeeper's counters end in `_total` only from version 3.10, and an alert on
+/// an absent name never fires, so they have both names.
+fn exported_names(name: &str, kind: &str) -> impl Iterator<Item = String> {
+    let with_suffix = (kind == "counter" && !name.ends_with("_total")).then(|| format!("{name}_total"));
+    std::iter::once(name.to_owned()).chain(with_suffix)
 }
 
 /// Escapes a label value for the Prometheus text format.

@@ -1,4 +1,4 @@
-//! The names of ZooKeeper 3.9.5's metrics (docs/metrics.md). Metrics that this server does not measure stay
+//! The names of ZooKeeper's metrics (docs/metrics.md). Metrics that this server does not measure stay
 //! at zero, so that existing dashboards and collectors still find them.
 
 /// Defines an enum with one variant for each metric, and maps the variants to their names.
@@ -75,7 +75,6 @@ names! {
         UnrecoverableErrorCount = "unrecoverable_error_count",
         UnsuccessfulHandshake = "unsuccessful_handshake",
         WatchBytes = "watch_bytes",
-        // ZooKeeper has the following counters from version 3.10.
         OpCountAddWatch = "op_count_add_watch",
         OpCountCheck = "op_count_check",
         OpCountCheckWatches = "op_count_check_watches",

@@ -1,7 +1,7 @@
 //! The recent values of each summary, from which Prometheus gets its quantiles.
 //!
 //! Summaries accumulate since the start. Each sample adds what is new since the previous sample to the current time slot, and old
-//! slots expire. The window has the length of ZooKeeper's: five slots of two minutes.
+//! slots expire. The window has the length of ZooKeeper 3.9's: five slots of two minutes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

@@ -43,7 +43,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("Testing commands", &["dev", "sim"]),
 ];
 
-const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (ZooKeeper 3.9.6)");
+const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (ZooKeeper 3.10.0)");
 
 const EXAMPLES: &str = "Examples:
   quorate dev                          run three local servers to try things out

@@ -37,7 +37,7 @@ fn zk_server_has_the_verbs_texts_and_exit_codes_of_zookeeper() {
     let found = format!("Client port found: {port}. Client address: 127.0.0.1. Client SSL: false.\n");
 
     let (code, text) = zk(&["version"]);
-    assert_eq!((code, text.contains("ZooKeeper, version 3.9.6")), (0, true), "{text}");
+    assert_eq!((code, text.contains("ZooKeeper, version 3.10.0")), (0, true), "{text}");
     let none = format!("{found}Error contacting service. It is probably not running.\n");
     assert_eq!(zk(&["status"]), (1, none));
     let nothing =

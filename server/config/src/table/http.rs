@@ -22,7 +22,7 @@ pub(super) static KEYS: &[Key] = &[
         Rule::Flag(|s, v| { s.http.enabled = v; s.http.is_requested = true; }),
         "Enables the admin HTTP server. It listens only on 127.0.0.1 unless this key, admin.serverPort or \
          admin.serverAddress is set.")
-        .java("Without these keys, ZooKeeper listens on all addresses up to 3.9, and on none from 3.10."),
+        .java("Unless this key is set, ZooKeeper listens on all addresses up to 3.9, and on none from 3.10."),
     Key::new("admin.serverPort", Zookeeper, "port", "8080",
         Rule::Int { min: 0, max: PORT, set: |s, v| { s.http.port = port(v); s.http.is_requested = true; } },
         "The port of the admin server. 0 picks a free port and logs it. If this key is set and the port is in use, \
@@ -89,8 +89,8 @@ pub(super) static KEYS: &[Key] = &[
         "The address on which the metrics ports listen."),
     Key::new("metricsProvider.httpsPort", File, "port", "none",
         Rule::Int { min: 0, max: PORT, set: |s, v| s.http.secure_metrics_port = port(v) },
-        "The HTTPS port for metrics. It can be used with or without metricsProvider.httpPort.")
-        .java("This key and metricsProvider.ssl.* follow ZooKeeper 3.10."),
+        "The HTTPS port for metrics. It can be used with or without metricsProvider.httpPort. If the two are equal, \
+         that port accepts both HTTP and HTTPS."),
     Key::new("metricsProvider.ssl.keyStore.location", File, "path", "none",
         Rule::Text(|s, v| { s.http.metrics_tls.key.location = path(v); Ok(None) }),
         "The key store with the private key and certificate chain for metricsProvider.httpsPort."),
@@ -124,7 +124,7 @@ pub(super) static KEYS: &[Key] = &[
         .java("There are no jvm_* metrics."),
     Key::new("metricsProvider.*", File, "", "",
         no_effect(&[], "it tunes a ZooKeeper internal that Quorate does not have"),
-        "Threads and queues of ZooKeeper's metrics exporter."),
+        "Threads, queues and the window of quantiles of ZooKeeper's metrics exporter."),
     Key::new("admin.httpVersion", Zookeeper, "", "11", no_effect(&["11"], "the admin server speaks HTTP/1.1"),
         "The HTTP version of ZooKeeper's admin server."),
 ];

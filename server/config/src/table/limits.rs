@@ -98,7 +98,15 @@ pub(super) static KEYS: &[Key] = &[
         "The maximum number of containers and TTL znodes deleted per minute.").low(10000),
     Key::new("znode.container.maxNeverUsedIntervalMs", Named("znode.container.maxNeverUsedIntervalMs"), "ms", "0",
         int(0, MAX, |s, v| s.peer.timing.container_never_used_ms = v),
-        "How long a container that never had a child is kept before it is deleted. 0 keeps it forever.").low(0),
+        "How long a container that never had a child is kept before it is deleted. 0 keeps it forever.").low(0)
+        .java("The default is 300000 from ZooKeeper 3.10, and 0 before."),
+    Key::new("multiRead.maxOps", Zookeeper, "operations", "0",
+        no_effect(&["0"], "a multiRead takes turns with other requests, and only the size of its results is limited"),
+        "The maximum number of operations in a multiRead. 0 means no limit.")
+        .java("The default is 1000 from ZooKeeper 3.9.7."),
+    Key::new("multiRead.maxResponseBytes", Zookeeper, "bytes", "67108864",
+        no_effect(&["67108864"], "the limit is 64 MiB, or an eighth of the memory limit if that is less"),
+        "The maximum size of the results of a multiRead."),
     Key::new("largeRequestThreshold", Zookeeper, "bytes", "-1",
         no_effect(&["-1"],
             "Quorate has no separate limit for large requests; it limits the buffered input of every connection"),

@@ -162,7 +162,7 @@ pub(super) static KEYS: &[Key] = keys! { families {
         "Java's switch for revocation checks. If true, ssl.crl and ssl.quorum.crl are true by default."),
     Key::new("fips-mode", Zookeeper, "", "true", Rule::Flag(|s, v| s.fips_mode = v),
         "If set to true, a server does not start with DIGEST-MD5 between servers.")
-        .java("ZooKeeper 3.9.6 refuses every login with DIGEST-MD5 unless this is false. Quorate accepts those of \
+        .java("ZooKeeper refuses every login with DIGEST-MD5 unless this is false. Quorate accepts those of \
              clients, and warns if the key is set to true."),
     Key::new("ssl.quorum.handshakeDetectionTimeoutMillis", Zookeeper, "ms", "5000",
         Rule::Int { min: 1, max: i32::MAX as i64, set: |s, v| s.quorum_handshake_ms = v },

@@ -45,7 +45,7 @@ fn an_unknown_security_key_stops_the_start() {
 }
 
 #[test]
-fn security_keys_that_zookeeper_has_are_known() {
+fn keys_that_zookeeper_has_are_known() {
     for line in [
         "ssl.sslProvider=OPENSSL",
         "ssl.client.keyStore.type=PEM",
@@ -58,6 +58,8 @@ fn security_keys_that_zookeeper_has_are_known() {
         "admin.httpVersion=11",
         "audit.impl.class=a.B",
         "metricsProvider.numWorkerThreads=1",
+        "multiRead.maxOps=1000",
+        "zookeeper.multiRead.maxResponseBytes=1000000",
     ] {
         let warnings = with(line).unwrap().warnings.concat();
         assert!(!warnings.contains("unknown"), "{warnings}");

@@ -287,6 +287,10 @@ pub(crate) fn environment_values(config: &ServerConfig) -> Vec<(&'static str, St
         ("os.memory.free", megabytes(memory.available)),
         ("os.memory.max", megabytes(memory.total)),
         ("os.memory.total", megabytes(memory.total)),
+        // ZooKeeper's names for the same values from version 3.10.
+        ("jvm.memory.free", megabytes(memory.available)),
+        ("jvm.memory.max", megabytes(memory.total)),
+        ("jvm.memory.total", megabytes(memory.total)),
     ]
 }
 

@@ -286,7 +286,8 @@ fn envi_has_the_keys_of_the_recording_in_its_order() {
         let keys = text.lines().map(|l| l.split('=').next().unwrap().to_owned());
         keys.filter(|k| k != "quorate.version").collect()
     };
-    assert_eq!(keys(&response(b"envi", &follower(0, 0))), keys(&vector("envi.follower")));
+    let added = "jvm.memory.free\njvm.memory.max\njvm.memory.total\n";
+    assert_eq!(keys(&response(b"envi", &follower(0, 0))), keys(&(vector("envi.follower") + added)));
 }
 
 #[test]
@@ -364,7 +365,7 @@ fn collectors_can_parse_mntr_and_stat() {
     // Datadog parses `stat` line by line: the version, the clients up to an empty line, then these keys in order.
     let text = response(b"stat", &server);
     let version = Regex::new("Zookeeper version: ([^,]+)").unwrap();
-    assert!(version.captures(&text).unwrap()[1].starts_with("3.9.6"));
+    assert!(version.captures(&text).unwrap()[1].starts_with("3.10.0"));
     let rest = text.lines().skip_while(|line| !line.is_empty()).skip(1);
     let keys: Vec<&str> = rest.map(|line| line.split_once(':').unwrap().0).take(7).collect();
     let want = ["Latency min/avg/max", "Received", "Sent", "Connections", "Outstanding", "Zxid", "Mode"];

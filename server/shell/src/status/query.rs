@@ -59,7 +59,9 @@ fn zookeeper_status(admin: &AdminClient, sid: Option<Sid>) -> Option<ServerStatu
     let (all, environment) = (call("server_stats").ok()?, call("environment").unwrap_or_default());
     let stats = &all["server_stats"];
     let (role, zxid) = (stats["server_state"].as_str()?, stats["last_processed_zxid"].as_i64()?);
-    let [total, free, max] = ["total", "free", "max"].map(|name| megabytes(&environment[format!("os.memory.{name}")]));
+    // ZooKeeper 3.10 renamed these keys.
+    let memory = |name| ["jvm", "os"].iter().find_map(|of| megabytes(&environment[format!("{of}.memory.{name}")]));
+    let [total, free, max] = ["total", "free", "max"].map(memory);
     let version = product_version(all["version"].as_str()?);
     // Old versions of Quorate report the machine's memory under the names of Java's heap.
     let heap =

@@ -40,6 +40,7 @@ const INTENDED_DIFFERENCES: &[(&str, &str)] = &[
     ("monitor.", "only measured metrics are reported"),
     ("system_properties.", "there is no JVM"),
     ("environment.quorate.version", "Quorate's own version"),
+    ("environment.jvm.memory.", "the names of os.memory.* from ZooKeeper 3.10"),
     ("initial_configuration.initial_configuration", "an ensemble member also has a configuration file"),
     ("observers.observers[].queued_packets", "bytes are counted, not packets"),
 ];
@@ -239,7 +240,11 @@ fn prometheus() {
     let recorded: BTreeMap<&str, &str> = recorded.lines().filter_map(|l| l.split_once('\t')).collect();
     let ours = text.lines().filter_map(|l| l.strip_prefix("# TYPE ")?.split_once(' '));
     let ours = ours.filter(|(name, _)| !name.starts_with("process_") && !name.starts_with("quorate_"));
-    let ours: Vec<(&str, &str)> = ours.filter(|(name, _)| !is_newer_counter(name)).collect();
+    let ours = ours.filter(|(name, _)| !is_newer_counter(name));
+    // ZooKeeper 3.10 appends a suffix to the recorded names of counters.
+    let (suffixed, ours): (Vec<_>, Vec<_>) = ours.partition(|(name, _)| name.ends_with("_total"));
+    let counters = ours.iter().filter(|(_, kind)| *kind == "counter").map(|(name, _)| format!("{name}_total"));
+    assert_eq!(suffixed.iter().map(|(name, _)| *name).collect::<Vec<_>>(), counters.collect::<Vec<_>>());
     for (name, kind) in &ours {
         assert!(recorded[name].starts_with(kind), "{name} {kind}: {}", recorded[name]);
     }
@@ -249,6 +254,8 @@ fn prometheus() {
     let value = |name: &str| text.lines().find_map(|l| l.strip_prefix(name)?.strip_prefix(' ')?.parse::<f64>().ok());
     assert!(value("fsynctime_count").unwrap() >= 1.0 && value("connection_request_count") == Some(1.0), "{text}");
     assert!(value("updatelatency_count") == Some(1.0) && value("quorate_update_seconds_count") == Some(1.0), "{text}");
+    assert_eq!(value("connection_request_count_total"), Some(1.0), "{text}");
+    assert!(value("updatelatency{quantile=\"0.95\"}").is_some() && value("op_count_total_total").is_none(), "{text}");
     assert!(value("commit_count").unwrap() >= 2.0 && value("bytes_received_count").unwrap() > 40.0, "{text}");
     assert!(value("process_resident_memory_bytes").unwrap() > 1e6 && value("jvm_pause_time_ms_count") == Some(0.0));
     assert_eq!(unknown_metrics(&server.command("monitor").1), Vec::<String>::new());

@@ -179,3 +179,12 @@ fn metrics_with_tls() {
     );
     assert!(fetch(metrics, "/metrics", None).is_err());
 }
+
+#[test]
+fn one_port_serves_metrics_with_and_without_tls() {
+    let metrics = free_address();
+    let ports = ["httpPort", "httpsPort"].map(|key| format!("metricsProvider.{key}={}\n", metrics.port())).concat();
+    let (_server, _) = start(&format!("metricsProvider.httpHost=127.0.0.1\n{ports}"));
+    let secure = eventually("the metrics port", || fetch(metrics, "/metrics", Some("client-alice.pem")).ok());
+    assert!(secure.contains("\nznode_count ") && fetch_plain(metrics, "/metrics").contains("\nznode_count "));
+}
