@@ -123,7 +123,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument(
         "--server",
         default="quorate",
-        help="quorate (default), java (ZooKeeper 3.9.6), or one per server: java,quorate,quorate",
+        help="quorate (default), java (ZooKeeper), or one per server: java,quorate,quorate",
     )
     parser.add_argument(
         "--command",

@@ -39,7 +39,7 @@ LANE = "CLIENT_TESTS_LANE"
 
 
 def java_command(properties: str = "") -> str:
-    """Returns the command of a ZooKeeper 3.9.6 server, which is downloaded on first use; `{cfg}` is its zoo.cfg."""
+    """Returns the command of a ZooKeeper server, which is downloaded on first use; `{cfg}` is its zoo.cfg."""
     from .maven import zookeeper_classpath
 
     main = "org.apache.zookeeper.server.quorum.QuorumPeerMain"

@@ -44,7 +44,7 @@ def java_environment(context: Context, directory: Path) -> dict[str, str]:
     """Returns an environment whose `java` starts the server under test instead of ZooKeeper's main classes.
 
     The server gets the harness's own configuration file and `-D` flags, and logs to `servers.log` in `directory`. Any
-    other class runs in the real JVM. With `--server java` the server is ZooKeeper 3.9.6, for comparison.
+    other class runs in the real JVM. With `--server java` the server is ZooKeeper, for comparison.
     """
     kinds = set(context.options.kinds)
     check(len(kinds) == 1, "a foreign harness starts one kind of server: choose --server quorate or --server java")

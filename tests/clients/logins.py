@@ -18,7 +18,7 @@ from .interop import replaced
 from .kill9 import Pool, prepare, verify
 from .mixed import mixed as running
 from .session import Observed
-from .subject import JARS, JAVA, PATIENT, SESSION_MS, Program, built
+from .subject import PATIENT, SESSION_MS, Program, java_program
 
 PROVIDER = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"
 MODULE = "org.apache.zookeeper.server.auth.DigestLoginModule required"
@@ -73,9 +73,8 @@ def clients(context: Context) -> None:
     servers.wait_serving()
 
     login = jaas(context, "client.conf", f'Client {{\n  {MODULE}\n  username="bob"\n  password="bobsecret";\n}};\n')
-    jars = ":".join([str(built("Client.java").parent), *JARS])
     hosts = ",".join(server.address for server in servers.servers if server.process is not None)
-    command = [*JAVA, f"-Djava.security.auth.login.config={login}", "-Dzookeeper.fips-mode=false", "-cp", jars, "Client"]
+    command = java_program("Client", f"-Djava.security.auth.login.config={login}", "-Dzookeeper.fips-mode=false")
     java = Program(context, [*command, hosts, str(SESSION_MS)], "client-java")
     java.state("authenticated")
     check("of bob" in java.ok("get /secret"), "Java's client reads what is bob's")
@@ -143,16 +142,17 @@ for letters, kinds in (("qjq", ("quorate", "java", "quorate")), ("qqj", ("quorat
 
 @test("logins.rolling", limit_s=600)
 def rolling(context: Context) -> None:
-    """three Java servers that log in to each other become ours, one after the other, under writing clients"""
+    """three Java servers that log in to each other become ours, one after the other, and back, under writing clients"""
     file = jaas(context, "jaas.conf", SERVERS.replace("PASSWORD", "learnersecret"))
-    servers = running(context, "jjj", **REQUIRED, **{"java.security.auth.login.config": file})
+    servers = running(context, "jjj", maxSessionTimeout=8000, **REQUIRED, **{"java.security.auth.login.config": file})
     prepare(servers)
     pool = Pool(context, servers, WRITERS)
-    leader = servers.leader()
-    for server in [*(s for s in servers.servers if s is not leader), leader]:
-        pool.progress("before the next one")
-        replaced(server, "quorate", servers)
-        pool.progress("with it")
+    for kind in ("quorate", "java"):
+        leader = servers.leader()
+        for server in [*(s for s in servers.servers if s is not leader), leader]:
+            pool.progress("before the next one")
+            replaced(server, kind, servers)
+            pool.progress("with it")
     pool.quiet()
     context.say(f"{verify(servers, pool, {})} children verified")
     pool.resume()

@@ -8,6 +8,8 @@ from pathlib import Path
 
 from .harness import check
 
+# The release of the Java server, client and shell. The variable selects an older one, from 3.8 on.
+ZOOKEEPER = os.environ.get("CLIENT_TESTS_ZOOKEEPER", "3.10.0")
 POM = """<project><modelVersion>4.0.0</modelVersion>
 <groupId>quorate</groupId><artifactId>tests</artifactId><version>0</version>
 <dependencies>{}</dependencies></project>
@@ -50,13 +52,16 @@ def dependency(artifact: str, exclude: tuple[str, ...]) -> str:
 
 
 def zookeeper_classpath() -> str:
-    """Returns the class path of a ZooKeeper 3.9.6 server and client."""
+    """Returns the class path of a ZooKeeper server and client."""
     return classpath(
-        "zookeeper",
-        "org.apache.zookeeper:zookeeper:3.9.6",
-        # ZooKeeper declares these as provided.
+        f"zookeeper-{ZOOKEEPER}",
+        f"org.apache.zookeeper:zookeeper:{ZOOKEEPER}",
+        # ZooKeeper declares these as provided or optional.
+        "io.netty:netty-handler:4.1.138.Final",
+        "io.netty:netty-transport-classes-epoll:4.1.138.Final",
         "io.dropwizard.metrics:metrics-core:4.1.12.1",
         "org.xerial.snappy:snappy-java:1.1.10.5",
         "commons-cli:commons-cli:1.5.0",
         "org.slf4j:slf4j-simple:2.0.13",
+        exclude=("ch.qos.logback:*",),
     )

@@ -7,13 +7,15 @@ import time
 import urllib.request
 
 from . import wire
-from .ensemble import Ensemble, Server, four_letter, free_port
+from .ensemble import Ensemble, Server, four_letter, free_port, java_command
 from .harness import Context, check, equal, test, until
+from .maven import ZOOKEEPER, classpath, zookeeper_classpath
 
 Values = dict[str, float]
 
 ROLES = ("leader", "follower", "observer", "non-voter")
 MULTI, SET_ACL, GET_ACL, CHECK, AUTH = 14, 7, 6, 13, 100
+PROVIDER = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider"
 
 # Of a duration, only the number of samples is compared.
 DURATION = re.compile(r"(avg|min|max|sum|p\d+)_\w*(latency|time|time_ms)|\w*uptime")
@@ -196,3 +198,33 @@ def meaning(context: Context) -> None:
     context.say(f"compared {compared} values")
     check(not wrong, "\n".join(wrong))
     check_election(ensemble, servers)
+
+
+def scrape(context: Context, kind: str) -> str:
+    """Returns what a standalone server gives Prometheus after common requests."""
+    port = free_port()
+    provider = {"className": PROVIDER, "httpHost": "127.0.0.1", "httpPort": port, "exportJvmInfo": "false"}
+    ensemble = context.ensemble(1, kinds=(kind,), **{f"metricsProvider.{key}": v for key, v in provider.items()})
+    server = ensemble.servers[0]
+    if kind == "java":
+        exporter = classpath("zookeeper-prometheus", f"org.apache.zookeeper:zookeeper-prometheus-metrics:{ZOOKEEPER}")
+        server.kind = "with exporter"
+        server.template = java_command().replace(zookeeper_classpath(), f"{zookeeper_classpath()}:{exporter}")
+    ensemble.start()
+    with wire.Client(server.client_port) as client:
+        use(client, "/app")
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with opener.open(f"http://127.0.0.1:{port}/metrics", timeout=60) as response:
+        return response.read().decode()
+
+
+@test("metrics.prometheus", ci=False)
+def prometheus(context: Context) -> None:
+    """Each of ZooKeeper's metrics has its type here, and each measured one has all of its series."""
+    theirs, ours = scrape(context, "java"), scrape(context, "quorate")
+    types, series = r"(?m)^# TYPE (.*)", r"(?m)^(\w+?)(_count|_sum)?(\{.*\})? "
+    equal(set(re.findall(types, theirs)) - set(re.findall(types, ours)), set(), "missing metrics")
+    own = set(re.findall(series, ours))
+    measured = {name for name, *_ in own}
+    missing = {one for one in re.findall(series, theirs) if one[0] in measured and "zookeeper" not in one[2]} - own
+    equal(missing, set(), "missing series")

@@ -129,7 +129,7 @@ def _comparable(path: str, node: Node) -> Node:
 
 
 def _no_digest_mismatch(server: Server, servers: list[Server]) -> None:
-    """Fails if the server has reported a digest mismatch, except for one false alarm of ZooKeeper 3.9.
+    """Fails if the server has reported a digest mismatch, except for one false alarm of ZooKeeper.
 
     A Java leader's snapshot already holds some of the transactions that the leader sends after it. A Java learner
     compares digests while it replays them, and reports one series of mismatches until it has caught up.

@@ -12,12 +12,10 @@ from collections.abc import Iterable
 
 from .ensemble import Server
 from .harness import Context, check, equal, test, until
+from .subject import java_program
 
 CLI_MT = "/usr/lib/zookeeper/bin/cli_mt"
-JAVA_SHELL = [
-    *"java -Xmx128m -XX:+UseSerialGC -XX:TieredStopAtLevel=1".split(),
-    *"-cp /usr/share/java/zookeeper.jar:/usr/share/java/slf4j-nop.jar org.apache.zookeeper.ZooKeeperMain".split(),
-]
+JAVA_SHELL = "org.apache.zookeeper.ZooKeeperMain"
 
 
 class CShell:
@@ -152,7 +150,7 @@ def c_batch(context: Context) -> None:
 def java(server: Server, words: str, feed: Iterable[str] = ()) -> tuple[int, str, str]:
     """Runs Java's shell; exit code, standard output without the greeting, standard error."""
     done = subprocess.run(
-        [*JAVA_SHELL, "-server", server.address, *words.split()],
+        [*java_program(JAVA_SHELL), "-server", server.address, *words.split()],
         input="".join(f"{line}\n" for line in feed),
         capture_output=True,
         text=True,
@@ -160,7 +158,7 @@ def java(server: Server, words: str, feed: Iterable[str] = ()) -> tuple[int, str
         check=False,
     )
     # Another thread prints the last two parts, possibly between the lines of the result.
-    greeting = r"\AConnecting to .*\n|\nWATCHER::\n|\nWatchedEvent state:SyncConnected type:None path:null\n"
+    greeting = r"\AConnecting to .*\n|\nWATCHER::\n|\nWatchedEvent state:SyncConnected type:None path:null zxid: -1\n"
     return done.returncode, re.sub(greeting, "", done.stdout), done.stderr
 
 
@@ -226,7 +224,7 @@ def quorate_shell(context: Context) -> list[str]:
     return [command[0], "cli"]
 
 
-# Everything that Debian's 3.8 knows; ROOT is each shell's own znode.
+# ROOT is each shell's own znode.
 LINES = """
 create ROOT one
 create -s ROOT/s- x
@@ -303,10 +301,10 @@ EVENT = re.compile(r"\nWATCHER::\n\n(WatchedEvent .*)\n")
 
 
 def as_both_say(text: str, root: str) -> list[str]:
-    """Output without what no two runs share, what 3.9 added to 3.8, and what our shell adds to both."""
+    """Output without what no two runs share, and what our shell adds."""
     text = text.replace(root, "ROOT")
     text = re.sub(r"^([cmp]Zxid|[cm]time|ephemeralOwner) = .*$", r"\1 =", text, flags=re.MULTILINE)
-    text = re.sub(r" zxid: -?\d+$", "", text, flags=re.MULTILINE)
+    text = re.sub(r" zxid: \d+$", " zxid:", text, flags=re.MULTILINE)
     text = re.sub(r"^hint: .*\n", "", text, flags=re.MULTILINE)
     # Java prints events on a thread of their own, sometimes a line later.
     text = EVENT.sub("", text) + "\n".join(EVENT.findall(text))
@@ -319,7 +317,7 @@ def same(context: Context) -> None:
     """The same lines through ZooKeeperMain and through `quorate cli`, on one server: the same output"""
     server = context.serving(1, **{"extendedTypesEnabled": "true"}).servers[0]
     said = {}
-    for name, command in (("java", JAVA_SHELL), ("ours", quorate_shell(context))):
+    for name, command in (("java", java_program(JAVA_SHELL)), ("ours", quorate_shell(context))):
         root = f"/{name}"
         done = subprocess.run(
             [*command, "-server", server.address],

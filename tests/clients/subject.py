@@ -19,8 +19,10 @@ from kazoo.protocol.states import Callback, EventType, KazooState, KeeperState, 
 from kazoo.security import ACL, Id
 
 from .harness import Context, Failure, check, until
+from .maven import zookeeper_classpath
 
 PROGRAMS = Path(__file__).parent / "programs"
+# Debian's Curator runs with Debian's ZooKeeper 3.8.
 JARS = [f"/usr/share/java/{name}.jar" for name in ("zookeeper", "zookeeper-jute", "slf4j-nop")]
 CURATOR_JARS = [
     f"/usr/share/java/{name}.jar" for name in ("curator-client", "curator-framework", "curator-recipes", "guava")
@@ -67,6 +69,12 @@ def built(source: str) -> Path:
             if done.returncode != 0:
                 raise Failure(f"{' '.join(command)}: {done.stdout}{done.stderr}")
     return made
+
+
+def java_program(main: str, *properties: str) -> list[str]:
+    """Returns the command of a class that uses ZooKeeper's client library, without a log."""
+    jars = f"{built('Client.java').parent}:{zookeeper_classpath()}"
+    return [*JAVA, "-Dorg.slf4j.simpleLogger.defaultLogLevel=off", *properties, "-cp", jars, main]
 
 
 class Subject:
@@ -193,14 +201,13 @@ class CClient(Program):
 
 
 class JavaClient(Program):
-    """Debian's `libzookeeper-java`."""
+    """ZooKeeper's Java client."""
 
     name = "Java"
 
     def __init__(self, context: Context, hosts: str, timeout_ms: int = SESSION_MS, *, read_only: bool = False) -> None:
         extra = ["readonly"] if read_only else []
-        jars = ":".join([str(built("Client.java").parent), *JARS])
-        super().__init__(context, [*JAVA, "-cp", jars, "Client", hosts, str(timeout_ms), *extra], "client-java")
+        super().__init__(context, [*java_program("Client"), hosts, str(timeout_ms), *extra], "client-java")
 
 
 class GoClient(Program):

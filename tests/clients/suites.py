@@ -68,7 +68,7 @@ def kazoo_shard(context: Context, work: Path, selection: list[str], variables: d
     inherited = java_environment(context, work)
     # The harness and the tests take their settings from these variables.
     environment = {name: value for name, value in inherited.items() if not re.match("CI$|ZOOKEEPER_|KRB5_TEST", name)}
-    environment |= {"ZOOKEEPER_VERSION": "3.9.6", "ZOOKEEPER_CLASSPATH": "unused", "TMPDIR": str(work)} | variables
+    environment |= {"ZOOKEEPER_VERSION": "3.10.0", "ZOOKEEPER_CLASSPATH": "unused", "TMPDIR": str(work)} | variables
     report, log = work / "report.xml", work / "pytest.txt"
     run_to_end([*ISOLATED, *PYTEST, f"--junitxml={report}", *selection], environment, log, work, codes=(0, 1))
     outcomes: dict[str, str] = {}

@@ -15,19 +15,12 @@ from .interop import CLIENTS, replaced
 from .kill9 import Pool, prepare, verify
 from .mixed import mixed
 from .session import Observed
+from .shells import JAVA_SHELL
+from .subject import java_program
 
 CERTIFICATES = Path(__file__).resolve().parents[2] / "server/tests/vectors/security/certificates"
 ALICE = "CN=alice,OU=People,O=Quorate Test,C=XX"
-# The TLS of Debian's Java client needs these, and its zookeeper.jar does not name them.
-NETTY = ":".join(f"/usr/share/java/netty-{name}.jar" for name in ("codec", "resolver", "transport-native-unix-common"))
 NETTY_FACTORY = "org.apache.zookeeper.server.NettyServerCnxnFactory"
-JAVA_CLIENT = (
-    "java -Dzookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty -Dzookeeper.client.secure=true"
-    " -Dzookeeper.ssl.protocol=TLSv1.3 -Dzookeeper.ssl.keyStore.location={key} -Dzookeeper.ssl.trustStore.location={trust}"
-    f" -cp /usr/share/java/zookeeper.jar:/usr/share/java/slf4j-nop.jar:{NETTY}"
-    " org.apache.zookeeper.ZooKeeperMain"
-    " -server localhost:{port}"
-)
 
 
 def stores(family: str) -> dict[str, object]:
@@ -114,7 +107,9 @@ def java(context: Context) -> None:
     _, ports = secured(context, 1)
     key = context.directory / "client.pem"
     key.write_text((CERTIFICATES / "client.key").read_text() + (CERTIFICATES / "client-alice.pem").read_text())
-    command = JAVA_CLIENT.format(key=key, trust=CERTIFICATES / "ca.pem", port=ports[0]).split()
+    flags = ["clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty", "client.secure=true"]
+    flags += [f"ssl.keyStore.location={key}", f"ssl.trustStore.location={CERTIFICATES / 'ca.pem'}"]
+    command = [*java_program(JAVA_SHELL, *(f"-Dzookeeper.{flag}" for flag in flags)), "-server", f"localhost:{ports[0]}"]
     # The shell takes a comma for the end of an entry, so that it can name no certificate but the own one; and so it writes one.
     name = ALICE.replace(",", "%2C")
     for words, want in (
@@ -128,9 +123,9 @@ def java(context: Context) -> None:
 
 @test("tls.rolling", limit_s=600, ci=False)
 def rolling(context: Context) -> None:
-    """two Java servers and one of ours go from plain text to TLS, and become all ours, under writing clients"""
+    """two Java servers and one of ours go from plain text to TLS, become all ours, and all Java, under writing clients"""
     # Java leaders send from memory only: the log of a Java server may have a hole (`replaced`).
-    servers = mixed(context, "jqj", snapshotSizeFactor=-1)
+    servers = mixed(context, "jqj", snapshotSizeFactor=-1, maxSessionTimeout=8000)
     prepare(servers)
     pool = Pool(context, servers, CLIENTS)
     # From the first round on clients may speak TLS, too: the writers stay as they are.
@@ -166,6 +161,11 @@ def rolling(context: Context) -> None:
     context.say(f"{verify(servers, pool, {})} children verified")
     for server in servers.servers:
         check(client(context, [server.client_port], "san").zk.exists("/round-1"), f"a client of {server} with TLS")
+    pool.resume()
+    for server in servers.servers:
+        changed(server, "java", rounds[-1])
+    pool.quiet()
+    context.say(f"{verify(servers, pool, {})} children verified after the rollback")
     # It would hear of the end of its session only from a server.
     alice.zk.retry(alice.zk.sync, "/")
     check(not alice.lost, "the session with TLS has outlived them all")

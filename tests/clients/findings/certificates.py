@@ -84,7 +84,7 @@ def quorate(context: Context) -> None:
 
 @test("certificates.zookeeper", limit_s=900, ci=False)
 def zookeeper(context: Context) -> None:
-    """ZooKeeper 3.9.6 gives each case its recorded verdict"""
+    """ZooKeeper gives each case its recorded verdict"""
     context.directory.mkdir(parents=True, exist_ok=True)
     context.logs["ZooKeeper"] = context.directory / "zookeeper.log"
     command = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", zookeeper_classpath()]

@@ -29,7 +29,7 @@ def restart(server: Server, settings: dict[str, object]) -> str:
 
 @test("findings.restored-watches-follow-acls")
 def restored_watches(context: Context) -> None:
-    """setWatches sends no event for a znode that the client may not read, as on ZooKeeper 3.9.6"""
+    """setWatches sends no event for a znode that the client may not read, as on ZooKeeper"""
     server = context.serving(1).servers[0]
     owner = Observed(context, server.address, auth_data=[("digest", "owner:secret")]).zk
     owner.create("/vault/alice", acl=CREATOR_ALL_ACL, makepath=True)

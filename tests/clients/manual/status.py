@@ -121,10 +121,11 @@ def java_with_admin_server() -> str:
     """Returns the command of a ZooKeeper server that has the libraries of its admin server."""
     libraries = classpath(
         "zookeeper-admin",
-        "org.eclipse.jetty:jetty-servlet:9.4.57.v20241219",
-        "com.fasterxml.jackson.core:jackson-databind:2.15.2",
+        "org.eclipse.jetty.ee10:jetty-ee10-servlet:12.1.12",
+        "com.fasterxml.jackson.core:jackson-databind:2.22.3",
     )
-    return java_command().replace(zookeeper_classpath(), f"{zookeeper_classpath()}:{libraries}")
+    command = java_command("-Dzookeeper.admin.enableServer=true")
+    return command.replace(zookeeper_classpath(), f"{zookeeper_classpath()}:{libraries}")
 
 
 @test("manual.status-mixed", limit_s=CARGO_LIMIT_S, ci=False)

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from ..harness import Test
+from ..maven import ZOOKEEPER
 from .compare import COUNTS, row_file
 from .tools import WORK
 
@@ -42,7 +43,7 @@ def cells(row: dict[str, Any]) -> list[str]:
 def markdown(rows: Sequence[dict[str, Any]]) -> str:
     table = [HEADINGS, ["---"] * len(HEADINGS), *map(cells, rows)]
     verdicts = collections.Counter(row["verdict"] for row in rows)
-    legend = "Each cell is Quorate / ZooKeeper 3.9.6."
+    legend = f"Each cell is Quorate / ZooKeeper {ZOOKEEPER}."
     if any(row.get("zookeeper_reused") for row in rows):
         legend += " † ZooKeeper's result is from an earlier run of the unchanged condition."
     paragraphs = [

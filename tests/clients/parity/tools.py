@@ -46,7 +46,7 @@ def drivers(context: Context) -> dict[str, list[str]]:
     with java.open() as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         debian(context, {"nodejs": "node", "npm": "npm", "golang-go": "go"})
-        jars = {"3.4": old_java_client("3.4.6"), "3.6": old_java_client("3.6.4"), "3.9": zookeeper_classpath()}
+        jars = {"3.4": old_java_client("3.4.6"), "3.6": old_java_client("3.6.4"), "3.10": zookeeper_classpath()}
         build(WORK / "Driver.class", [java], "javac", "-proc:none", "-d", WORK, "-cp", jars["3.4"], java)
         modules = npm(context, "node", "node-zookeeper-client@1.1.3") / "node_modules"
         go_build = ["env", "-C", go, "CGO_ENABLED=0", "go", "build", "-buildvcs=false", "-o", WORK / "go"]

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from ...harness import Test
+from ...maven import ZOOKEEPER
 from ..compare import row_file
 from ..tools import WORK
 from .case import Json
@@ -43,7 +44,7 @@ def markdown(rows: Sequence[Json]) -> str:
     worse = [row["case"] for row in rows if row.get("real", {}).get("worse") == "Quorate"]
     paragraphs = [
         table(("case", "conditions", "worse in the simulator", "worse on real servers", "verdict"), cases),
-        "Figures are Quorate / ZooKeeper 3.9.6.",
+        f"Figures are Quorate / ZooKeeper {ZOOKEEPER}.",
         table(("case", "server", "figure that differs", "model", "real"), errors) if errors else "",
         f"Cases: {', '.join(f'{count} {verdict}' for verdict, count in verdicts.items())}.",
         f"Quorate is worse on real servers in: {', '.join(worse) or 'no case'}.",

@@ -8,7 +8,7 @@ use quorate_support::duration;
 /// The examples that `--help` prints.
 pub(crate) const EXAMPLES: &str = "Examples:
   cargo tools bench                               measure only Quorate; takes about three minutes
-  cargo tools bench --against java --check        compare with ZooKeeper 3.9.6; exit with 1 if a threshold is missed
+  cargo tools bench --against java --check        compare with ZooKeeper 3.10.0; exit with 1 if a threshold is missed
   cargo tools bench --rows get,set --rounds 3 --seconds 2 --against java
   cargo tools bench --rows scale --against java   up to ten million znodes; needs minutes and 11 GB of disk and memory
   cargo tools bench --tls --against java          compare get and set over TLS 1.3 with plaintext, and measure handshakes
@@ -103,7 +103,7 @@ pub struct Bench {
 /// The implementations that `--against` accepts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
 pub enum Against {
-    /// Apache ZooKeeper 3.9.6, which Maven downloads on first use
+    /// Apache ZooKeeper 3.10.0, which Maven downloads on first use
     Java,
     /// The installed etcd, in the measurements that do not need ZooKeeper's protocol
     Etcd,

@@ -8,14 +8,16 @@ use std::{env, fs, io, process};
 use crate::bench::program::output;
 
 /// The release that Quorate is compared with.
-const VERSION: &str = "3.9.6";
+const VERSION: &str = "3.10.0";
 
 /// The environment variable that selects an installed ZooKeeper instead.
 const CLASSPATH_VARIABLE: &str = "ZOOKEEPER_CLASSPATH";
 
 /// ZooKeeper, the libraries that it expects its distribution to provide, and a logger.
-const ARTIFACTS: [(&str, &str, &str); 4] = [
+const ARTIFACTS: [(&str, &str, &str); 6] = [
     ("org.apache.zookeeper", "zookeeper", VERSION),
+    ("io.netty", "netty-handler", "4.1.138.Final"),
+    ("io.netty", "netty-transport-classes-epoll", "4.1.138.Final"),
     ("io.dropwizard.metrics", "metrics-core", "4.1.12.1"),
     ("org.xerial.snappy", "snappy-java", "1.1.10.5"),
     ("org.slf4j", "slf4j-simple", "2.0.13"),
