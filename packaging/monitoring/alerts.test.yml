@@ -50,9 +50,35 @@ tests:
           - {labels: '{alertname="QuorateServerNotServing"}', value: 1}
           - {labels: '{alertname="QuorateDataSuspect"}', value: 1}
 
+  - name: one ensemble has lost all of its targets, and another one of five
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate", ensemble="gone", instance="a"}', values: 1x10 stale}
+      - {series: 'up{job="quorate", ensemble="five", instance="a"}', values: 1x60}
+      - {series: 'quorate_serving{job="quorate", ensemble="five", instance="a"}', values: 1x60}
+      - {series: 'synced_followers{job="quorate", ensemble="five", instance="a"}', values: 4x10 3x50}
+      - {series: 'synced_non_voting_followers{job="quorate", ensemble="five", instance="a"}', values: 0x60}
+      - {series: 'quorum_size{job="quorate", ensemble="five", instance="a"}', values: 5x60}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 14m, exp_samples: []}
+      - expr: count by (alertname, ensemble) (ALERTS{alertstate="firing"})
+        eval_time: 50m
+        exp_samples:
+          - {labels: '{alertname="QuorateEnsembleAbsent", ensemble="gone"}', value: 1}
+          - {labels: '{alertname="QuorateVoterAbsent", ensemble="five"}', value: 1}
+
+  - name: the alert for the only ensemble does not end after a day
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate", instance="a"}', values: 1x10 stale}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 1453m, exp_samples: [{labels: '{alertname="QuorateEnsembleAbsent"}', value: 1}]}
+
   - name: a server exceeds every threshold
     interval: 1m
     input_series:
+      - {series: 'up{job="quorate"}', values: 1x30}
+      - {series: 'quorate_serving{job="quorate"}', values: 1x30}
       - {series: 'election_time_count{job="quorate"}', values: 0+1x30}
       - {series: 'process_start_time_seconds{job="quorate"}', values: 0+60x30}
       - {series: 'digest_mismatches_count{job="quorate"}', values: 0x20 1x10}
@@ -99,6 +125,8 @@ tests:
   - name: logs or kept files that fill a disk raise their alert
     interval: 1m
     input_series:
+      - {series: 'up{job="quorate"}', values: 1x30}
+      - {series: 'quorate_serving{job="quorate"}', values: 1x30}
       - {series: 'quorate_data_files_bytes{job="quorate", instance="kept", key="data"}', values: 10x30}
       - {series: 'quorate_kept_files_bytes{job="quorate", instance="kept", key="data"}', values: 75x30}
       - {series: 'quorate_disk_available_bytes{job="quorate", instance="kept", key="data"}', values: 15x30}
@@ -118,6 +146,8 @@ tests:
   - name: files that are not verified for a day raise their alert
     interval: 1m
     input_series:
+      - {series: 'up{job="quorate"}', values: 1x1500}
+      - {series: 'quorate_serving{job="quorate"}', values: 1x1500}
       - {series: 'quorate_last_scrub_timestamp_seconds{job="quorate", instance="stuck"}', values: 60x1500}
       - {series: 'quorate_last_scrub_timestamp_seconds{job="quorate", instance="well"}', values: 60+60x1500}
       - {series: 'quorate_last_scrub_timestamp_seconds{job="quorate", instance="loading"}', values: 0x1500}
@@ -130,6 +160,8 @@ tests:
   - name: only a backup that keeps failing raises its alert
     interval: 1m
     input_series:
+      - {series: 'up{job="quorate"}', values: 1x120}
+      - {series: 'quorate_serving{job="quorate"}', values: 1x120}
       - {series: 'quorate_backup_age_seconds{job="quorate", ensemble="failing", instance="a"}', values: 0+60x120}
       - {series: 'quorate_backup_failing{job="quorate", ensemble="failing", instance="a"}', values: 1x120}
       - {series: 'quorate_backup_age_seconds{job="quorate", ensemble="failing", instance="not-told"}', values: 0+60x120}

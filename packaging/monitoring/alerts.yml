@@ -10,6 +10,26 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot be scraped"
           description: The server is down or hung. Read the end of its log, then restart it.
+      # Service discovery drops a target without an address, such as a pending pod, so that `up` is absent and not 0.
+      # The second term takes over before the first forgets the ensemble.
+      - alert: QuorateEnsembleAbsent
+        expr: |
+          max by (job, ensemble) (max_over_time(up{job="quorate"}[1d])) unless on (job, ensemble) up{job="quorate"}
+            or absent_over_time(up{job="quorate"}[23h])
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Prometheus finds no server of the ensemble
+          description: Check why its pods do not run. If it was removed on purpose, silence this alert for a day.
+      - alert: QuorateVoterAbsent
+        expr: |
+          synced_followers{job="quorate"} - synced_non_voting_followers{job="quorate"} + 1 < quorum_size{job="quorate"}
+            unless on (job, ensemble) (up{job="quorate"} == 0 or quorate_serving{job="quorate"} == 0)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A voter is not in the quorum, and Prometheus does not find it
+          description: "`quorate status` names the voter. Check why its pod does not run."
       - alert: QuorateNoLeader
         expr: (max by (job, ensemble) (quorate_serving{job="quorate"}) or 0 * max by (job, ensemble) (up{job="quorate"})) == 0
         for: 30s
