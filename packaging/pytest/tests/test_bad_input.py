@@ -10,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from pytest_quorate import settings
+
 QUORATE = shlex.quote(os.environ.get("QUORATE_BIN", "quorate"))
 
 
@@ -65,12 +67,29 @@ def test_a_bad_marker_is_a_usage_error(run, marker, message):
         ("--quorate-replay=test_app.py --quorate-seeds=1", "remove --quorate-seeds"),
         ("--quorate-digests=absent/digests", "cannot write absent/digests"),
         ("-o quorate_block_timeout=long", "must be a number of seconds"),
+        ("-o quorate_fork=never", "must be auto, true or false"),
+        ("-o quorate_confirm=never", "invalid truth value"),
     ],
 )
 def test_a_bad_option_is_a_usage_error(run, arguments, message):
     result = run("def test_one(sim): pass\ndef test_two(sim): pass", *arguments.split())
     assert result.ret == pytest.ExitCode.USAGE_ERROR
     assert message in result.stderr.str()
+
+
+@pytest.mark.parametrize("table", ["tool.pytest", "tool.pytest.ini_options"])
+@pytest.mark.parametrize(
+    ("fork", "timeout", "expected"),
+    [("false", "60", ("false", 60)), ("true", "0.5", ("true", 0.5)), ('"auto"', '"7"', ("auto", 7))],
+)
+def test_settings_may_have_the_types_of_toml(
+    pytester: pytest.Pytester, table: str, fork: str, timeout: str, expected: tuple[str, float]
+) -> None:
+    pytester.makepyprojecttoml(
+        f"[{table}]\nquorate_fork = {fork}\nquorate_block_timeout = {timeout}\nquorate_confirm = false"
+    )
+    config = pytester.parseconfigure()
+    assert (settings.fork(config), settings.block_timeout_s(config)) == expected
 
 
 def test_a_missing_program_fails_only_the_tests_that_need_it(run):

@@ -37,7 +37,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addini(
         "quorate_block_timeout",
         "real seconds for which a task may keep simulated time from passing; 0 means no limit (default: 20)",
-        default="20",
+        type=float | str,
+        default=20,
     )
     parser.addini(
         "quorate_confirm",
@@ -45,7 +46,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         type="bool",
         default=True,
     )
-    parser.addini("quorate_fork", "give each run a process of its own: auto (default), true or false", default="auto")
+    parser.addini(
+        "quorate_fork",
+        "give each run a process of its own: auto (default), true or false",
+        type=bool | str,
+        default="auto",
+    )
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -55,8 +61,10 @@ def pytest_configure(config: pytest.Config) -> None:
         " faults_from='test', crashes=0, timeout=60, scenario=FILE, accept=[]): run the test in Quorate's simulator,"
         " once for each seed",
     )
+    # A bad setting must not wait for the first failure that reads it.
     settings.block_timeout_s(config)
     settings.fork(config)
+    config.getini("quorate_confirm")
     if replay := config.getoption("quorate_replay"):
         # A project's `addopts` must not keep its failures from being replayed.
         if any(str(word).startswith("--quorate-seeds") for word in config.invocation_params.args):
