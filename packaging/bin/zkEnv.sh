@@ -33,13 +33,20 @@ source_environment() {
     # shellcheck source=/dev/null
     . "$ZOOCFGDIR/environment"
 }
-# The server then does not parse these files again.
-export QUORATE_SOURCED_DIR=$ZOOCFGDIR
-[[ ! -f $ZOOCFGDIR/environment || $ZOOCFGDIR -ef /etc ]] || source_environment
-for file in zookeeper-env.sh java.env; do
-    # shellcheck source=/dev/null
-    [[ ! -f $ZOOCFGDIR/$file ]] || . "$ZOOCFGDIR/$file"
-done
+if [[ $ZOOCFGDIR -ef /etc/quorate ]]; then
+    # The server can write to this directory, so running its files would give the server the caller's rights.
+    for file in /etc/quorate/{environment,zookeeper-env.sh,java.env}; do
+        [[ ! -s $file ]] || echo "$0: $file is not run, and only the server reads it; export other variables" >&2
+    done
+else
+    # The server then does not parse these files again.
+    export QUORATE_SOURCED_DIR=$ZOOCFGDIR
+    [[ ! -f $ZOOCFGDIR/environment || $ZOOCFGDIR -ef /etc ]] || source_environment
+    for file in zookeeper-env.sh java.env; do
+        # shellcheck source=/dev/null
+        [[ ! -f $ZOOCFGDIR/$file ]] || . "$ZOOCFGDIR/$file"
+    done
+fi
 # ZooKeeper's scripts put these on Java's command line, so the files often assign them without `export`.
 export JVMFLAGS SERVER_JVMFLAGS CLIENT_JVMFLAGS JAVA_OPTS KAFKA_OPTS ZOOKEEPER_SERVER_OPTS
 
