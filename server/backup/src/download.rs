@@ -3,8 +3,8 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek as _, Write as _};
 use std::os::fd::AsRawFd as _;
-use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::Path;
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -28,13 +28,17 @@ struct Spool {
 }
 
 impl Spool {
-    /// Copies everything from `reader`. The outer error is the spool's, and the inner one the reader's.
-    fn fill(dir: &Path, reader: impl Read) -> Result<io::Result<Self>, backup::Failure> {
+    /// Copies everything from `reader` into the first of `dirs` that accepts a file. The outer error is the spool's,
+    /// and the inner one the reader's.
+    fn fill(dirs: &[PathBuf], reader: impl Read) -> Result<io::Result<Self>, backup::Failure> {
+        let (dir, others) = dirs.split_first().expect("a store has a directory for temporary files");
         let unwritable = |e| not_stored(classify(e), &format!("cannot write a temporary file in {}", dir.display()));
         let unique = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
         let path = dir.join(format!("{PART}{}.{unique}", std::process::id()));
-        let mut file =
-            OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(&path).map_err(unwritable)?;
+        let mut file = match OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(&path) {
+            Err(_) if !others.is_empty() => return Self::fill(others, reader),
+            created => created.map_err(unwritable)?,
+        };
         fs::remove_file(&path).map_err(unwritable)?;
         let (mut sum, mut is_unwritable) = (Checksum::default(), false);
         let copied = each_chunk(reader, &mut |chunk| {
@@ -81,12 +85,16 @@ pub(crate) fn snapshot(
         return Err(server.temporary("the server's history was replaced while it took the snapshot").into());
     }
     let scratch = files.store.scratch();
-    let received = Spool::fill(&scratch, response)?.map_err(|e| server.broken(&e))?;
+    let mut spool = Spool::fill(&scratch, response)?.map_err(|e| server.broken(&e))?;
     let damaged = |why: &dyn std::fmt::Display| server.temporary(format!("snapshot {zxid} is damaged: {why}"));
     // The server may have compressed the file.
-    let plain = open_snapshot(Path::new(&format!("/dev/fd/{}", received.file.as_raw_fd()))).map_err(|e| damaged(&e))?;
-    let Spool { file, sum } = Spool::fill(&scratch, plain)?.map_err(|e| damaged(&e))?;
-    drop(received);
+    let mut magic = [0; 4];
+    spool.file.read_exact_at(&mut magic, 0).map_err(|e| damaged(&e))?;
+    if &magic != b"ZKSN" {
+        let plain = open_snapshot(Path::new(&format!("/dev/fd/{}", spool.file.as_raw_fd())));
+        spool = Spool::fill(&scratch, plain.map_err(|e| damaged(&e))?)?.map_err(|e| damaged(&e))?;
+    }
+    let Spool { file, sum } = spool;
     let mut decoder = FileDecoder::new();
     each_chunk(&file, &mut |chunk| decoder.feed(chunk, &mut NullSink).map_err(|e| io::Error::other(e.to_string())))
         .map_err(|e| damaged(&e))?;

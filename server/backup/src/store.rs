@@ -39,8 +39,8 @@ pub(crate) trait Store: Send + Sync {
     fn replace_manifest(&self, bytes: &[u8], expected: Option<&str>) -> io::Result<Option<String>>;
     /// Creates the destination and locks it for as long as the result is open. Returns `None` if it has no locks.
     fn lock(&self) -> io::Result<Option<File>>;
-    /// Returns a local directory for temporary files.
-    fn scratch(&self) -> PathBuf;
+    /// Returns at least one local directory for temporary files, the best first.
+    fn scratch(&self) -> Vec<PathBuf>;
     /// Whether this is a directory, whose files can grow. An object is written once.
     fn is_directory(&self) -> bool;
 }

@@ -168,7 +168,7 @@ def credentials(context: Context) -> None:
     )
 
     for variables in [web, container, {"AWS_PROFILE": "role"}, {}]:
-        outage = iter([error(503, "Unavailable"), error(400, "Throttling")])
+        outage = iter([error(503, "Unavailable"), error(400, "Throttling"), error(400, "InvalidIdentityToken")])
         site.tokens.fault = lambda _, outage=outage: next(outage, None)
         site.listed(**variables)
     site.tokens.fault = lambda _: error(403, "AccessDenied")
@@ -191,6 +191,53 @@ def credentials(context: Context) -> None:
     site.file(".aws/credentials", f"[default]\n{profile_keys('new')}")
     site.write_and_await(DESTINATION)
     equal(follower.poll(), None, "the exit code of --follow")
+
+
+def renewal_test(scheme: str) -> None:
+    @isolated_test(f"manual.backup-s3-renewal-{scheme}")
+    def renewal(context: Context) -> None:
+        """--follow outlasts any failure of a source of credentials that has worked, and a token that has expired"""
+        site = Cloud(context, scheme)
+        site.issuer.lifetime_s = 0
+        # A metadata service that is being updated is waited for from the start.
+        updates = iter([Response(410)] * 2)
+        site.tokens.fault = lambda _: next(updates, None)
+        follower = site.spawn(site.backup(site.destination, "--follow"))
+        until("the first write", lambda: site.storage.objects or follower.poll() is not None)
+        expired = error(400, "ExpiredToken") if scheme == "s3" else error(401, "AuthenticationRequired")
+        refusals = [Response(404), error(400, "ExpiredTokenException"), Response(200, b"{}")]
+        for server, response in [*((site.tokens, refusal) for refusal in refusals), (site.store, expired)]:
+            # Google's library asks two addresses in each attempt.
+            left = [response] * 4
+            server.fault = lambda _, left=left: left.pop() if left else None
+            site.client.set("/", b"needs credentials")
+            until(f"retries after {response}", lambda left=left: not left or follower.poll() is not None)
+            equal(follower.poll(), None, f"the exit code of --follow after {response}")
+            site.write_and_await(site.destination)
+        site.store.fault = lambda _: error(401, "AuthenticationRequired")
+        site.refused("check the credentials", *site.backup(site.destination, "--follow"))
+
+
+for each in ["s3", "gs", "az"]:
+    renewal_test(each)
+
+
+@isolated_test("manual.backup-s3-scratch")
+def scratch(context: Context) -> None:
+    """a snapshot needs room for one copy in TMPDIR, or else in /var/tmp, or in /tmp if that is read-only"""
+    site = Cloud(context)
+    site.environment |= KEYS
+    site.fill(4)
+
+    def backup(var_tmp: str) -> list[str]:
+        script = f'mount -t tmpfs -o {var_tmp} tmpfs /var/tmp && exec "$@"'
+        return ["unshare", "--mount", "sh", "-c", script, "sh", *site.backup(f"{DESTINATION}/{next(numbers)}")]
+
+    numbers = itertools.count()
+    site.refused("cannot write a temporary file in /var/tmp", *backup("size=1m"))
+    site.run(*backup("size=1m"), TMPDIR=str(site.directory))
+    site.run(*backup("size=5m"))
+    site.run(*backup("ro"))
 
 
 @isolated_test("manual.backup-s3-refusals")
@@ -320,7 +367,8 @@ def network(context: Context) -> None:
 def transfer(site: Cloud) -> list[Request]:
     """Backs up and restores a large tree while each write loses its first response, and each large read is cut."""
     seen: set[tuple[str, str, bytes]] = set()
-    refusals = itertools.cycle([error(503, "SlowDown"), error(400, "RequestTimeout"), Response(429), *[None] * 9])
+    busy = [error(503, "SlowDown"), error(400, "RequestTimeout"), Response(429), error(400, "KMS.ThrottlingException")]
+    refusals = itertools.cycle([*busy, *[None] * 9])
 
     def fault(request: Request) -> Response | None:
         if refusal := next(refusals):
@@ -523,6 +571,8 @@ def azure(context: Context) -> None:
     site.run(*site.backup(site.destination, "--snapshot", "--keep", "1"))
     equal(before & set(site.storage.objects), {"zk/manifest"}, "the objects that retention left")
     application = {"AZURE_TENANT_ID": "tenant", "AZURE_CLIENT_ID": "client"}
+    outage = iter([Response(400, b'{"error": "temporarily_unavailable"}')])
+    site.tokens.fault = lambda _: next(outage, None)
     for variables, start in [
         ({"AZURE_STORAGE_KEY": "YWJj"}, "SharedKey account:"),
         (application | {"AZURE_CLIENT_SECRET": "secret"}, "Bearer entra-secret"),

@@ -221,8 +221,8 @@ impl Store for Directory {
         }
     }
 
-    fn scratch(&self) -> PathBuf {
-        self.path.clone()
+    fn scratch(&self) -> Vec<PathBuf> {
+        vec![self.path.clone()]
     }
 
     fn is_directory(&self) -> bool {

@@ -11,6 +11,7 @@ mod failure;
 mod google;
 mod http;
 mod reader;
+mod renewal;
 mod retry;
 mod trust;
 
@@ -246,8 +247,9 @@ impl Store for Objects {
         Ok(None)
     }
 
-    fn scratch(&self) -> PathBuf {
-        std::env::temp_dir()
+    fn scratch(&self) -> Vec<PathBuf> {
+        // `/tmp` is often in memory, which a server on this machine needs. In a container, it may be all there is.
+        environment::variable("TMPDIR").map_or_else(|| vec!["/var/tmp".into(), "/tmp".into()], |dir| vec![dir.into()])
     }
 
     fn is_directory(&self) -> bool {

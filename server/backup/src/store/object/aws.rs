@@ -8,7 +8,7 @@ mod source;
 
 use std::sync::Arc;
 
-use object_store::aws::{AmazonS3, AmazonS3Builder, AwsCredentialProvider, Checksum};
+use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
 use url::Url;
 
 use self::credentials::Services;
@@ -18,7 +18,7 @@ use self::source::Source;
 use super::environment::{base, endpoint, variable};
 use super::failure::Failure;
 use super::http::{Dialect, Http};
-use super::retry;
+use super::{renewal, retry};
 
 pub(super) const ENDPOINT: &str = "AWS_ENDPOINT_URL";
 const ENCRYPTION: &str = "AWS_SERVER_SIDE_ENCRYPTION";
@@ -117,7 +117,7 @@ pub(super) fn open(bucket: &str) -> Result<AmazonS3, String> {
     let is_virtual = address(&mut url, bucket, style.as_deref().unwrap_or("auto"), is_custom)?;
     let sts = service_endpoint(&profile, "sts", &region)?.0;
     let services = Services { http: http.clone(), sts, region: region.clone() };
-    let credentials: AwsCredentialProvider = Arc::new(services.provider(source)?);
+    let credentials = renewal::patient(Arc::new(services.provider(source)?));
     let http = http.signed_by(Signer { credentials: Arc::clone(&credentials), region: region.clone() });
     let builder = AmazonS3Builder::new()
         .with_bucket_name(bucket)

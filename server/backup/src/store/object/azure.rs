@@ -1,11 +1,13 @@
 //! Settings for Azure Blob Storage.
 
+use std::sync::Arc;
+
 use object_store::azure::{AzureConfigKey as Key, MicrosoftAzure, MicrosoftAzureBuilder};
 
 use super::environment::{base, endpoint, first_variable, header_text, variable};
 use super::failure::Failure;
 use super::http::{Dialect, Http};
-use super::retry;
+use super::{renewal, retry};
 
 pub(super) const ENDPOINT: &str = "AZURE_STORAGE_ENDPOINT";
 
@@ -67,5 +69,8 @@ pub(super) fn open(container: &str) -> Result<MicrosoftAzure, String> {
     if (has(Key::ClientSecret) || has(Key::FederatedTokenFile)) && !(has(Key::ClientId) && has(Key::AuthorityId)) {
         return Err("an Azure client secret or token file also needs AZURE_TENANT_ID and AZURE_CLIENT_ID".to_owned());
     }
-    builder.build().map_err(|e| format!("cannot use the Azure settings: {}", Failure::from(e)))
+    // The library exposes its choice of credentials only as part of a client.
+    let credentials = builder.clone().build().map(|client| renewal::patient(Arc::clone(client.credentials())));
+    let client = credentials.and_then(|credentials| builder.with_credentials(credentials).build());
+    client.map_err(|e| format!("cannot use the Azure settings: {}", Failure::from(e)))
 }

@@ -8,10 +8,9 @@ use std::iter::successors;
 use hyper::http::response::Parts;
 use object_store::client::{HttpError, HttpErrorKind};
 
-/// The error codes that are temporary whatever their status is.
+/// The error codes that are temporary whatever their status is, besides the many that speak of throttling.
 const TEMPORARY: &[&str] = &[
     "ConditionalRequestConflict",
-    "IDPCommunicationError",
     "IncompleteBody",
     "InternalError",
     "OperationAborted",
@@ -20,8 +19,13 @@ const TEMPORARY: &[&str] = &[
     "RequestTimeout",
     "ServiceUnavailable",
     "SlowDown",
-    "Throttling",
-    "ThrottlingException",
+    // STS also sends the second when it cannot fetch the identity provider's keys, so AWS's SDKs retry it.
+    "IDPCommunicationError",
+    "InvalidIdentityToken",
+    // OAuth's token services (RFC 6749 4.1.2.1), and Google's own code.
+    "server_error",
+    "temporarily_unavailable",
+    "internal_failure",
     // The body was damaged on its way.
     "BadDigest",
     "Md5Mismatch",
@@ -100,7 +104,7 @@ impl Failure {
             _ if status == 507 || code.contains("QuotaExceeded") || code.contains("StorageFull") => {
                 ErrorKind::StorageFull
             }
-            _ if TEMPORARY.contains(&code) => ErrorKind::HostUnreachable,
+            _ if TEMPORARY.contains(&code) || code.contains("Throttl") => ErrorKind::HostUnreachable,
             501 | 505 => ErrorKind::Unsupported,
             408 | 429 | 500.. => ErrorKind::HostUnreachable,
             401 | 403 => ErrorKind::PermissionDenied,
@@ -153,11 +157,15 @@ impl Failure {
     }
 
     pub(super) fn is_past_the_end(&self) -> bool {
-        self.status == Some(416)
+        self.has_status(416)
     }
 
     pub(super) fn is_expired_token(&self) -> bool {
         ["ExpiredToken", "TokenRefreshRequired"].contains(&self.code.as_str())
+    }
+
+    pub(super) fn has_status(&self, status: u16) -> bool {
+        self.status == Some(status)
     }
 
     /// Whether nothing answered, or the answer was that there is no such resource.

@@ -1,6 +1,7 @@
 //! Settings for Google Cloud Storage.
 
 use std::env;
+use std::sync::Arc;
 
 use hyper::http::uri::Authority;
 use object_store::gcp::{GoogleCloudStorage, GoogleCloudStorageBuilder};
@@ -8,7 +9,7 @@ use object_store::gcp::{GoogleCloudStorage, GoogleCloudStorageBuilder};
 use super::environment::{base, endpoint, variable};
 use super::failure::Failure;
 use super::http::{Dialect, Http};
-use super::retry;
+use super::{renewal, retry};
 
 pub(super) const ENDPOINT: &str = "GOOGLE_BASE_URL";
 
@@ -45,7 +46,9 @@ pub(super) fn open(bucket: &str) -> Result<GoogleCloudStorage, String> {
             return Err(format!("invalid {name}: expected HOST or HOST:PORT"));
         }
     }
-    builder.build().map_err(|e| {
+    // The library exposes its choice of credentials only as part of a client.
+    let credentials = builder.clone().build().map(|client| renewal::patient(Arc::clone(client.credentials())));
+    credentials.and_then(|credentials| builder.with_credentials(credentials).build()).map_err(|e| {
         let cause = Failure::from(e);
         format!("cannot use the Google credentials: {cause}; expected the key of a service account or a gcloud login")
     })

@@ -52,6 +52,8 @@ pub(super) struct Http {
     /// For services on this machine, which a proxy would answer with the credentials of its own.
     direct: Client<Connector, HttpRequestBody>,
     has_metadata_service: Arc<AtomicBool>,
+    /// Whether the store has accepted a bearer token.
+    has_accepted_token: Arc<AtomicBool>,
     /// Set if the service needs a signature of the headers that are added here.
     signer: Option<Arc<Signer>>,
 }
@@ -84,7 +86,8 @@ impl Http {
         let connector = Connector::new(trust::configuration(bundle)?)?;
         let client = |connector| Client::builder(TokioExecutor::new()).pool_idle_timeout(SILENCE / 2).build(connector);
         let (proxied, direct) = (client(connector.clone()), client(connector.without_proxies()));
-        Ok(Self { dialect, connector, proxied, direct, has_metadata_service: Arc::default(), signer: None })
+        let (has_metadata_service, has_accepted_token) = Default::default();
+        Ok(Self { dialect, connector, proxied, direct, has_metadata_service, has_accepted_token, signer: None })
     }
 
     pub(super) fn signed_by(self, signer: Signer) -> Self {
@@ -104,6 +107,7 @@ impl Http {
         let login = self.connector.proxy_login(request.uri()).filter(|_| !is_direct);
         let has_body = [Method::PUT, Method::POST].contains(request.method());
         let headers = request.headers_mut();
+        let has_token = headers.get(AUTHORIZATION).is_some_and(|value| value.as_bytes().starts_with(b"Bearer "));
         headers.insert(USER_AGENT, HeaderValue::from_static(concat!("quorate/", env!("CARGO_PKG_VERSION"))));
         headers.extend(login.map(|login| (PROXY_AUTHORIZATION, login)));
         if has_body {
@@ -113,12 +117,16 @@ impl Http {
         let client = if is_direct { &self.direct } else { &self.proxied };
         let response = client.request(request).await.map_err(|e| Failure::of_connection(&host, &e))?;
         if response.status().is_success() {
+            self.has_accepted_token.fetch_or(has_token, Ordering::Relaxed);
             return Ok(response);
         }
         // Without its error code, the response might be taken for a permanent failure.
         let (head, body) = response.into_parts();
         let failure = Failure::of_response(&host, &head, &String::from_utf8_lossy(&small_body(&host, body).await?));
-        let may_be_renewed = failure.is_expired_token() && self.dialect.has_renewable_tokens;
+        // Google and Azure report an expired token with 401. The library sends one after a suspend, which its clock
+        // does not count.
+        let is_stale = has_token && failure.has_status(401) && self.has_accepted_token.load(Ordering::Relaxed);
+        let may_be_renewed = is_stale || (failure.is_expired_token() && self.dialect.has_renewable_tokens);
         Err(if may_be_renewed { Failure::temporary(failure) } else { failure })
     }
 
@@ -143,6 +151,8 @@ impl Http {
         if failure.is_absent() && !self.has_metadata_service.load(Ordering::Relaxed) {
             return Failure::permanent(format!("{} (metadata service: {failure})", self.dialect.no_credentials));
         }
+        // Azure's service responds with 410 for up to 70 s of an update.
+        let failure = if failure.has_status(410) { Failure::temporary(failure) } else { failure };
         failure.within("cannot get credentials from the metadata service")
     }
 }

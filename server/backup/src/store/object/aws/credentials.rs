@@ -154,9 +154,7 @@ impl Issued {
 }
 
 impl Provider {
-    async fn issue(&self, has_worked: bool) -> Result<Issued, Failure> {
-        // A file or a program that has worked before may be in the middle of a renewal.
-        let local_failure = |text: String| if has_worked { Failure::temporary(text) } else { Failure::permanent(text) };
+    async fn issue(&self) -> Result<Issued, Failure> {
         match &self.origin {
             Origin::Fixed(credential) => Ok(Issued::uncached(Arc::clone(credential))),
             Origin::Library(provider) => {
@@ -170,13 +168,13 @@ impl Provider {
             Origin::Profile(name) => Profile::read(name)
                 .and_then(|profile| keys(|key| profile.get(key))?.ok_or_else(|| "its keys are gone".to_owned()))
                 .map(|credential| Issued::uncached(Arc::new(credential)))
-                .map_err(|e| local_failure(format!("cannot use the AWS profile {name:?}: {e}"))),
+                .map_err(|e| Failure::permanent(format!("cannot use the AWS profile {name:?}: {e}"))),
             Origin::Process(words) => {
                 let (program, words) = (&words[0], words.clone());
                 let output = tokio::task::spawn_blocking(move || process::run(&words)).await;
                 let parse =
                     |text: String| Issued::from_json(&text).map_err(|e| format!("credential_process {program}: {e}"));
-                output.map_err(Failure::permanent)?.and_then(parse).map_err(local_failure)
+                output.map_err(Failure::permanent)?.and_then(parse).map_err(Failure::permanent)
             }
             Origin::Role(role, origin) => {
                 let assumed = self.services.assume(role, &*origin.get_credential().await?).await;
@@ -198,7 +196,7 @@ impl CredentialProvider for Provider {
         let mut cached = self.cached.lock().await;
         let issued = match cached.clone().filter(|issued| Timestamp::now() < issued.renew_at) {
             Some(issued) => issued,
-            None => self.issue(cached.is_some()).await?,
+            None => self.issue().await?,
         };
         Ok(Arc::clone(&cached.insert(issued).credential))
     }
