@@ -14,7 +14,6 @@ import java.util.ArrayList;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Set;
-import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.junit.jupiter.api.extension.ExtensionContext;
 import org.opentest4j.TestAbortedException;
@@ -23,7 +22,6 @@ import org.opentest4j.TestAbortedException;
 final class ForkedSearch {
     /** Each run takes seconds, and a test that was not written for a search may have thousands of writes. */
     private static final int REPLIES = 20;
-    private static final Pattern INVOCATION = Pattern.compile("test-template-invocation:#(\\d+)");
     /** These would make each JVM wait for a debugger, or look for modules that are now on the class path. */
     private static final Pattern OMITTED_OPTION = Pattern.compile("-agentlib:jdwp.*|-Xrunjdwp.*|--(module-path"
             + "|add-modules|patch-module|add-reads)=.*|-Djdk\\.module\\..*|-Djava\\.security\\.manager=worker.*");
@@ -55,10 +53,7 @@ final class ForkedSearch {
             if (SearchReport.isUntested(report)) {
                 throw new Untested(SearchReport.message(report));
             }
-            Matcher invocation = INVOCATION.matcher(test.getUniqueId());
-            String suffix = invocation.find() ? "-" + invocation.group(1) : "";
-            new SearchReport(test.getRequiredTestClass(), test.getRequiredTestMethod().getName(), suffix)
-                    .check(dev, report, Fork.firstError(dev.directory()));
+            new SearchReport(test).check(dev, report, Fork.firstError(dev.directory()));
         }
     }
 

@@ -59,10 +59,8 @@ final class QuorateExtension implements TestInstancePreConstructCallback, Before
         if (!replayFile().isEmpty() || isClassSearched(context)) {
             return Stream.of(new NamedInvocation(replayFile().isEmpty() ? "search" : "replay", List.of()));
         }
-        SearchReport report =
-                new SearchReport(context.getRequiredTestClass(), context.getRequiredTestMethod().getName(), "");
         FaultSearch options = nearest(context, FaultSearch.class).orElseThrow();
-        Search search = new Search(configuration(context), options, report, context.getUniqueId());
+        Search search = new Search(configuration(context), options, new SearchReport(context), context.getUniqueId());
         context.getStore(NAMESPACE).put(Search.class, search);
         // JUnit asks for the next element only when it has executed the previous one.
         return Stream.generate(search::advance)

@@ -4,22 +4,43 @@ import com.google.gson.JsonObject;
 import java.io.IOException;
 import java.io.PrintWriter;
 import java.io.StringWriter;
+import java.lang.reflect.Method;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.regex.Pattern;
+import java.util.stream.Collectors;
+import org.junit.jupiter.api.extension.ExtensionContext;
 
 /** Turns the report of a search of {@code quorate dev} into the verdict of a test, and saves its failure. */
 final class SearchReport {
     private static final Path FAILURES = Path.of("quorate-failures");
+    /** An invocation of a parameterized or repeated class or method. */
+    private static final Pattern INVOCATION = Pattern.compile("-template-invocation:#(\\d+)");
 
     private final Class<?> testClass;
     private final String method;
     private final String name;
 
-    /** {@code suffix} tells the invocations of one method apart. */
-    SearchReport(Class<?> testClass, String method, String suffix) {
-        this.testClass = testClass;
-        this.method = method;
-        name = testClass.getName() + "." + method + suffix;
+    SearchReport(ExtensionContext test) {
+        testClass = test.getRequiredTestClass();
+        method = test.getRequiredTestMethod().getName();
+        name = nameOf(test) + INVOCATION.matcher(test.getUniqueId()).results()
+                .map(invocation -> "-" + invocation.group(1))
+                .collect(Collectors.joining());
+    }
+
+    /** Names the classes as JUnit runs them, because several classes can inherit one {@code @Nested} class. */
+    private static String nameOf(ExtensionContext context) {
+        ExtensionContext parent = context.getParent().orElseThrow();
+        if (parent.getTestClass().isEmpty()) {
+            return context.getRequiredTestClass().getName();
+        }
+        if (parent.getElement().equals(context.getElement())) {
+            return nameOf(parent);
+        }
+        return nameOf(parent) + "." + context.getTestMethod()
+                .map(Method::getName)
+                .orElseGet(() -> context.getRequiredTestClass().getSimpleName());
     }
 
     /** Returns where {@code quorate dev} saves the scenario of a failure. */

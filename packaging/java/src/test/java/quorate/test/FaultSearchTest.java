@@ -20,7 +20,12 @@ import org.apache.curator.framework.recipes.atomic.DistributedAtomicLong;
 import org.apache.curator.framework.recipes.locks.InterProcessMutex;
 import org.apache.curator.retry.RetryForever;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Nested;
+import org.junit.jupiter.api.RepeatedTest;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.Parameter;
+import org.junit.jupiter.params.ParameterizedClass;
+import org.junit.jupiter.params.provider.ValueSource;
 import org.junit.platform.engine.DiscoverySelector;
 
 class FaultSearchTest extends Harness {
@@ -90,6 +95,50 @@ class FaultSearchTest extends Harness {
         Results replay = withProperty("quorate.replay", file, () -> run(CounterTest.class));
         replay.assertFailed("expected: <2> but was: <3>");
         assertEquals(List.of("replay FAILED"), replay.lines);
+    }
+
+    abstract static class Inherited {
+        @Nested
+        class Inner {
+            @FaultSearch
+            void creates(Ensemble ensemble) throws Exception {
+                try (CuratorFramework client = connect(ensemble.connectString())) {
+                    client.create().forPath("/a");
+                }
+            }
+        }
+    }
+
+    @WithQuorate(servers = 1)
+    @ParameterizedClass
+    @ValueSource(ints = {1, 2})
+    static class InOneJvm extends Inherited {
+        @Parameter
+        int value;
+    }
+
+    @FaultSearch
+    @WithQuorate(servers = 1)
+    @ParameterizedClass
+    @ValueSource(ints = {1, 2})
+    static class InOtherJvms {
+        @Parameter
+        int value;
+
+        @RepeatedTest(1)
+        void creates(Ensemble ensemble) throws Exception {
+            new InOneJvm().new Inner().creates(ensemble);
+        }
+    }
+
+    @Test
+    void eachInvocationSavesItsOwnFailure() {
+        List<Throwable> own = run(InOneJvm.class).errors;
+        List<Throwable> forked = run(InOtherJvms.class).errors;
+        for (int n = 1; n <= 2; n++) {
+            assertContains(own.toString(), "saved   " + savedFile(InOneJvm.class, "Inner.creates-" + n));
+            assertContains(forked.toString(), "saved   " + savedFile(InOtherJvms.class, "creates-" + n + "-1"));
+        }
     }
 
     static class Mutex {
