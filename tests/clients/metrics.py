@@ -204,11 +204,10 @@ def scrape(context: Context, kind: str) -> str:
     """Returns what a standalone server gives Prometheus after common requests."""
     port = free_port()
     provider = {"className": PROVIDER, "httpHost": "127.0.0.1", "httpPort": port, "exportJvmInfo": "false"}
-    ensemble = context.ensemble(1, kinds=(kind,), **{f"metricsProvider.{key}": v for key, v in provider.items()})
+    ensemble = context.ensemble(1, kinds=("quorate",), **{f"metricsProvider.{key}": v for key, v in provider.items()})
     server = ensemble.servers[0]
     if kind == "java":
         exporter = classpath("zookeeper-prometheus", f"org.apache.zookeeper:zookeeper-prometheus-metrics:{ZOOKEEPER}")
-        server.kind = "with exporter"
         server.template = java_command().replace(zookeeper_classpath(), f"{zookeeper_classpath()}:{exporter}")
     ensemble.start()
     with wire.Client(server.client_port) as client:
