@@ -109,7 +109,8 @@ def java(context: Context) -> None:
     key.write_text((CERTIFICATES / "client.key").read_text() + (CERTIFICATES / "client-alice.pem").read_text())
     flags = ["clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty", "client.secure=true"]
     flags += [f"ssl.keyStore.location={key}", f"ssl.trustStore.location={CERTIFICATES / 'ca.pem'}"]
-    command = [*java_program(JAVA_SHELL, *(f"-Dzookeeper.{flag}" for flag in flags)), "-server", f"localhost:{ports[0]}"]
+    command = [*java_program(JAVA_SHELL, *(f"-Dzookeeper.{flag}" for flag in flags)), "-server"]
+    command.append(f"localhost:{ports[0]}")
     # The shell takes a comma for the end of an entry, so that it can name no certificate but the own one; and so it writes one.
     name = ALICE.replace(",", "%2C")
     for words, want in (
@@ -123,7 +124,7 @@ def java(context: Context) -> None:
 
 @test("tls.rolling", limit_s=600, ci=False)
 def rolling(context: Context) -> None:
-    """two Java servers and one of ours go from plain text to TLS, become all ours, and all Java, under writing clients"""
+    """two Java servers and one of ours take up TLS, become all ours, and then all Java, under writing clients"""
     # Java leaders send from memory only: the log of a Java server may have a hole (`replaced`).
     servers = mixed(context, "jqj", snapshotSizeFactor=-1, maxSessionTimeout=8000)
     prepare(servers)
