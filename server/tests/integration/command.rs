@@ -2,6 +2,9 @@
 #![cfg(not(feature = "mutants"))]
 
 use std::fs;
+use std::path::Path;
+
+use quorate_config::{Environment, data_dir, load};
 
 use crate::support::{TempDir, assert_exit, json_lines, output_text, quorate, run_quorate, run_with_input};
 
@@ -51,6 +54,18 @@ fn locked_data_directory_exits_with_3() {
     lock.lock().unwrap();
     let output = run_quorate(&["serve", &write_config(&tmp, "dataDir=DIR/data\nclientPort=0\n")]);
     assert_exit(&output, 3, "is in use by another running server");
+}
+
+/// In a container, every start has the same process id.
+#[test]
+fn a_start_removes_the_probe_file_that_a_killed_one_has_left() {
+    let tmp = TempDir::new("probed");
+    let probe = tmp.join(format!("version-2/quorate-probe.{}.tmp", std::process::id()));
+    fs::create_dir(tmp.join("version-2")).unwrap();
+    fs::write(&probe, "").unwrap();
+    let config = load(Path::new(&write_config(&tmp, "dataDir=DIR\nclientPort=1\n")), &Environment::default()).unwrap();
+    let _lock = data_dir::prepare(&config).unwrap();
+    assert!(!probe.exists());
 }
 
 #[test]
