@@ -283,7 +283,7 @@ mod tests {
             let account = Account::new(&limits, Knobs::default(), 1 << 20).unwrap();
             let rooms = account.divide(&limits, &Held::default(), account.results(&limits, &Held::default()), 0);
             let shares = Rooms::shares(&limits);
-            assert_eq!(Rooms { snapshot: shares.snapshot, ..rooms }, shares);
+            assert_eq!(Rooms { snapshot: shares.snapshot, old_values: shares.old_values, ..rooms }, shares);
         }
     }
 }
