@@ -141,7 +141,7 @@ impl Peer {
             if l.took_snapshot() {
                 self.replica.fuzzy_until = Zxid(i64::MAX);
             }
-            self.clients.check_history_for_hold(&self.state, &mut self.replica.ctx(now, out));
+            self.clients.check_hold(super::failover::Step::Applying, &self.state, &mut self.replica.ctx(now, out));
         }
     }
 

@@ -20,6 +20,20 @@ pub(super) const fn holds_connections(cfg: &PeerConfig) -> bool {
     cfg.timing.failover_hold_ms > 0
 }
 
+/// A point in a leader change at which a server learns whether it can keep its clients' order, watches and
+/// at-most-once execution. `front/hold/limit.rs` decides for how long.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Step {
+    /// A role has ended, and the tree is about to be reloaded or not.
+    Left { reloads: bool },
+    /// A sync may be in progress.
+    Syncing,
+    /// The new leader's history is about to be applied.
+    Applying,
+    /// The server is about to serve.
+    Serving,
+}
+
 /// Returns how far a server has got with joining or becoming a leader.
 fn advance(state: &State, ctx: &Ctx<'_>) -> Advance {
     let step = match state {
@@ -102,18 +116,58 @@ impl Clients {
         }
     }
 
-    /// Ends a hold if a snapshot is replacing the tree.
-    #[inline]
-    pub(super) fn end_hold_at_snapshot(&mut self, state: &State, ctx: &mut Ctx<'_>) {
-        plant!(ctx.cfg.mutants, ConnectionKeptThroughSnapshot => return);
-        if self.front.is_holding() && state.learner().is_some_and(|learner| learner.took_snapshot()) {
-            self.close_connections(Fallback::Snapshot, ctx);
+    /// Returns why the connections cannot be kept at this step, if they cannot.
+    fn obstacle(&self, step: Step, state: &State, ctx: &Ctx<'_>) -> Option<Fallback> {
+        let (cfg, served) = (ctx.cfg, self.served_epoch);
+        match step {
+            Step::Left { reloads: true } => Some(Fallback::Snapshot),
+            Step::Left { reloads: false } => served.is_none().then_some(Fallback::LeaderUnsupported),
+            Step::Syncing => {
+                plant!(cfg.mutants, ConnectionKeptThroughSnapshot => return None);
+                state.learner()?.took_snapshot().then_some(Fallback::Snapshot)
+            }
+            // The history must show every move of a session since the hold began. Without that, a transaction could be
+            // taken for the result of another connection's request with the same xid.
+            Step::Applying => {
+                let Some(previous) = state.leader_logs_moves_since() else { return Some(Fallback::LeaderUnsupported) };
+                plant!(cfg.mutants, MissedEpochIsIgnored => return None);
+                (served != Some(previous) && served != Some(state.epoch())).then_some(Fallback::MissedEpoch)
+            }
+            Step::Serving => {
+                let is_behind = ctx.history.tail().next().is_some_and(|record| record.zxid.epoch() < state.epoch());
+                // Under the same leader, sessions are still owned through the previous observer master.
+                let is_observer = member_kind(cfg, ctx.verifier) == MemberKind::Observer;
+                let may_be_relayed = cfg.observer_port.is_some() && (is_observer || cfg.features.reconfig);
+                if is_behind || ctx.history.differs().is_some() {
+                    Some(Fallback::Snapshot)
+                } else if cfg.ensemble.as_ref().map(|e| &e.text()[..]) != ctx.tree.committed_config() {
+                    Some(Fallback::Configuration)
+                } else if state.role() == Role::Leading && !cfg.features.leader_serves {
+                    Some(Fallback::LeaderDoesNotServe)
+                } else {
+                    (may_be_relayed && served == Some(state.epoch())).then_some(Fallback::SameEpoch)
+                }
+            }
         }
+    }
+
+    /// Ends a hold that cannot outlast this step.
+    #[inline]
+    pub(super) fn check_hold(&mut self, step: Step, state: &State, ctx: &mut Ctx<'_>) {
+        if self.front.is_holding()
+            && let Some(reason) = self.obstacle(step, state, ctx)
+        {
+            self.close_connections(reason, ctx);
+        }
+        plant!(ctx.cfg.mutants, ResendBeforeCatchUp =>
+        if step == Step::Applying && self.front.is_holding() && state.role() != Role::Leading {
+            self.serve(ServeInfo { role: state.role(), min_seen: ctx.history.applied() }, state, ctx);
+        });
     }
 
     /// Returns how the role that is about to end has lost its leader or its quorum.
     pub(super) fn before_leaving_role(&mut self, state: &State, ctx: &mut Ctx<'_>) -> Loss {
-        self.end_hold_at_snapshot(state, ctx);
+        self.check_hold(Step::Syncing, state, ctx);
         let contact = if holds_connections(ctx.cfg) { self.last_contact(state, ctx) } else { ctx.now.mono_ms };
         Loss { contact, is_fast: state.has_fast_detection() }
     }
@@ -124,10 +178,8 @@ impl Clients {
         let may_hold = self.front.is_holding() || role.is_some_and(|role| role != Role::ReadOnly);
         if !holds_connections(ctx.cfg) || !may_hold {
             self.with(ctx, Front::stop_serving);
-        } else if reloads {
-            self.close_connections(Fallback::Snapshot, ctx);
-        } else if self.served_epoch.is_none() {
-            self.close_connections(Fallback::LeaderUnsupported, ctx);
+        } else if let Some(reason) = self.obstacle(Step::Left { reloads }, &State::Settling, ctx) {
+            self.close_connections(reason, ctx);
         } else if !self.front.is_holding() {
             // These requests are still pending, and would otherwise be submitted twice.
             self.effects.list.retain(|effect| !matches!(effect, FrontEffect::Submit { .. }));
@@ -149,43 +201,6 @@ impl Clients {
         !self.front.is_holding()
     }
 
-    /// Ends a hold unless the new leader's history shows every move of a session since the hold began. Without that, a
-    /// transaction could be taken for the result of another connection's request with the same xid.
-    pub(super) fn check_history_for_hold(&mut self, state: &State, ctx: &mut Ctx<'_>) {
-        if !self.front.is_holding() {
-            return;
-        }
-        let (served, previous) = (self.served_epoch, state.leader_logs_moves_since());
-        let is_next = served == previous || served == Some(state.epoch());
-        plant!(ctx.cfg.mutants, MissedEpochIsIgnored => let is_next = true);
-        if previous.is_none() {
-            self.close_connections(Fallback::LeaderUnsupported, ctx);
-        } else if !is_next {
-            self.close_connections(Fallback::MissedEpoch, ctx);
-        }
-        plant!(ctx.cfg.mutants, ResendBeforeCatchUp => if self.front.is_holding() && state.role() != Role::Leading {
-            self.serve(ServeInfo { role: state.role(), min_seen: ctx.history.applied() }, state, ctx);
-        });
-    }
-
-    /// Ends a hold if the clients would miss something that has happened to the tree.
-    pub(super) fn check_tree_for_hold(&mut self, state: &State, ctx: &mut Ctx<'_>) {
-        if !self.front.is_holding() {
-            return;
-        }
-        let is_behind = ctx.history.tail().next().is_some_and(|record| record.zxid.epoch() < state.epoch());
-        let reason = if is_behind || ctx.history.differs().is_some() {
-            Fallback::Snapshot
-        } else if ctx.cfg.ensemble.as_ref().map(|e| &e.text()[..]) != ctx.tree.committed_config() {
-            Fallback::Configuration
-        } else if state.role() == Role::Leading && !ctx.cfg.features.leader_serves {
-            Fallback::LeaderDoesNotServe
-        } else {
-            return;
-        };
-        self.close_connections(reason, ctx);
-    }
-
     /// Tells the front end which move records are committed. Returns whether that has let requests through.
     #[inline]
     pub(super) fn report_committed_moves(&mut self, state: &State, ctx: &mut Ctx<'_>) -> bool {
@@ -200,12 +215,6 @@ impl Clients {
         let is_same_epoch = self.served_epoch == Some(state.epoch());
         self.served_epoch = state.leader_logs_moves_since().map(|_| state.epoch());
         self.leader_logs_refusals = state.leader_logs_refusals();
-        // Under the same leader, sessions are still owned through the previous observer master.
-        let is_observer = member_kind(ctx.cfg, ctx.verifier) == MemberKind::Observer;
-        let may_be_relayed = ctx.cfg.observer_port.is_some() && (is_observer || ctx.cfg.features.reconfig);
-        if self.front.is_holding() && is_same_epoch && may_be_relayed {
-            self.close_connections(Fallback::SameEpoch, ctx);
-        }
         if self.front.is_holding() {
             self.syncs.clear();
             let proposals = if is_same_epoch { outstanding_proposals(state, ctx) } else { Some(Proposals::new()) };

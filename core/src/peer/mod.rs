@@ -220,7 +220,7 @@ impl Peer {
         {
             return;
         }
-        self.clients.end_hold_at_snapshot(&self.state, &mut self.replica.ctx(now, out));
+        self.clients.check_hold(failover::Step::Syncing, &self.state, &mut self.replica.ctx(now, out));
         self.prepare_for_batches(now, out);
         self.run_timers(now, out);
         self.drain_effects(now, out);

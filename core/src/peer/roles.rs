@@ -18,6 +18,7 @@ use crate::lineage::offer::Source;
 use crate::mutant::plant;
 use crate::peer::backoff::Delay;
 use crate::peer::consent::Doubt;
+use crate::peer::failover::Step;
 use crate::peer::handover::Handover;
 use crate::peer::leading::LeaderState;
 use crate::peer::membership::Fact;
@@ -252,7 +253,7 @@ impl Peer {
         // Capture the inherited configuration whose quorum established this leader, because applying the history may
         // drop it.
         let inherited = self.membership.inherited(&self.replica.log());
-        self.clients.check_history_for_hold(&self.state, &mut self.replica.ctx(now, out));
+        self.clients.check_hold(Step::Applying, &self.state, &mut self.replica.ctx(now, out));
         self.apply_ready(now, out);
         if inherited.is_none() {
             self.observe(Fact::Established(self.epoch()), out);
@@ -280,7 +281,7 @@ impl Peer {
     pub(super) fn on_up_to_date(&mut self, now: Now, out: &mut Outbox) {
         // The history now includes every transaction whose effects the leader's fuzzy snapshot may contain.
         self.replica.resume_digests(self.state.learner().is_some_and(Learner::took_snapshot));
-        self.clients.check_history_for_hold(&self.state, &mut self.replica.ctx(now, out));
+        self.clients.check_hold(Step::Applying, &self.state, &mut self.replica.ctx(now, out));
         self.apply_ready(now, out);
         if !self.serving() {
             // Applying the history revealed a tree digest mismatch with the leader.
@@ -319,7 +320,7 @@ impl Peer {
         if let Some(election) = &mut self.election {
             election.settled();
         }
-        clients.check_tree_for_hold(state, ctx);
+        clients.check_hold(Step::Serving, state, ctx);
         if let Some(active) = self.membership.active() {
             ctx.tree.set_config_text(active.text().clone(), active.version, now.wall_ms);
         }
