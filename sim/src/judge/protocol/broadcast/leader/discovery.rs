@@ -287,7 +287,8 @@ impl Leader {
     fn may_lose_writes(&self, cx: &Context<'_>) -> bool {
         let (servers, verifier) = (&self.discovery.servers, cx.peer.verifier());
         let unsound = Tally::of(verifier, |sid| servers.get(sid.0 as usize - 1).is_none_or(|it| !it.is_sound));
-        self.discovery.may_be_shared && servers.iter().any(|it| it.is_empty) && unsound.is_quorum_of_either(verifier)
+        let has_empty_voter = (0..cx.servers).any(|n| servers[n].is_empty && self.quorums.is_voter(n));
+        self.discovery.may_be_shared && has_empty_voter && unsound.is_quorum_of_either(verifier)
     }
 
     /// Checks the epoch of a leader that has been waiting for a quorum to connect. It is 0 until one is chosen.
