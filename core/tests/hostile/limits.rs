@@ -278,7 +278,7 @@ fn a_client_that_does_not_read_is_not_read_from() {
         clients.send(link, &frames);
     }
     let view = clients.view(link);
-    assert!((205..210).contains(&count) && !view.reading && view.undrained < limit, "{count} requests, {view:?}");
+    assert!((230..238).contains(&count) && !view.reading && view.undrained < limit, "{count} requests, {view:?}");
     // Once the client reads again, it receives every reply.
     clients.reading = true;
     let mut received = clients.received(link);

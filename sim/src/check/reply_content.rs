@@ -109,7 +109,13 @@ pub(super) fn set_watches(
         (child, WatchList::Child, Mode::Child),
     ] {
         for path in list {
-            match model.catch_up(at, Zxid(*seen), kind, path) {
+            // A ZooKeeper leader activates inherited members without a transaction, which the model does not see.
+            let may_be_activated = **path == *"/zookeeper/config" && Zxid(*seen).epoch() < at.epoch();
+            let is_next = |(event, changed): &&(EventKind, Rc<str>)| {
+                may_be_activated && kind == WatchList::Data && *event == EventKind::DataChanged && **changed == **path
+            };
+            let activation = got.get(want.len()).filter(is_next).map(|(event, _)| *event);
+            match model.catch_up(at, Zxid(*seen), kind, path).or(activation) {
                 Some(_) if model.hides(at, path, &p.ids) => {}
                 Some(event) => want.push((event, (**path).into())),
                 None => watches.arm(conn, path, mode, at, model),

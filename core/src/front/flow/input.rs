@@ -15,7 +15,7 @@ use crate::knob::Knobs;
 /// A connection may always buffer this many bytes.
 const SMALL_INPUT_BYTES: Size = Size { usual: 8 << 10, tiny: 24 };
 /// The most that is read from a connection that is held or has a full window, in bytes.
-const READ_AHEAD_BYTES: Size = Size { usual: 4 << 20, tiny: 256 };
+const READ_AHEAD_BYTES: Size = Size { usual: 16 << 20, tiny: 256 };
 /// The highest limit on the input of all connections, in bytes.
 const MAX_LIMIT_BYTES: Size = Size { usual: usize::MAX, tiny: 128 };
 

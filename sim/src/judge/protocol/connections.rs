@@ -56,7 +56,7 @@ rules! { P6 Connections;
     WaitHasCause "wait-has-cause" "a server stops reading from a connection only while something is in its way",
     ThrottledOp "throttled-op" "a request fails with ThrottledOp only after throttled_op_wait_time in the throttler",
     InFlightLimit "in-flight-limit" "the requests and bytes that a learner has in flight stay within their limits",
-    InputLimit "input-limit" "a server reads beyond a waiting request only in a hold or behind unread output, and up to 4 MiB",
+    InputLimit "input-limit" "a server reads beyond a waiting request only in a hold or behind unread output, and up to 16 MiB",
     OutputLimit "output-limit" "a server handles no request of a client whose unsent output exceeds the limit",
     OutputTotal "output-total" "a server counts all unsent output, which stays within twice its limit plus one reply",
     SyncMemory "sync-memory" "a learner logs the transactions of a sync whenever they fill a batch",

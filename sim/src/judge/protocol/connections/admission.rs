@@ -12,7 +12,7 @@ use super::hold::Service;
 use super::{Ctx, Rule, Server};
 
 /// The most that a server reads beyond a request that waits, in bytes.
-const READ_AHEAD_BYTES: u64 = 4 << 20;
+const READ_AHEAD_BYTES: u64 = 16 << 20;
 /// An upper bound on the bytes of a response to a handshake, which is sent whatever the limit.
 const HANDSHAKE_BYTES: usize = 64;
 /// An fsync of this many ms lifts the limit on bytes in flight.
