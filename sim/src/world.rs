@@ -105,8 +105,8 @@ pub(crate) struct Leadership {
     members: i64,
     /// The last time that a leader was established. All session timeouts restart then.
     pub(crate) established_at: Micros,
-    /// When a leader was last asked to stop or to transfer leadership.
-    pub(crate) transfer_at: Option<Micros>,
+    /// When a leader was last asked to stop or to transfer leadership, and its epoch.
+    pub(crate) transfer_at: Option<(Micros, Epoch)>,
 }
 
 /// The reasons for which some checks are relaxed.

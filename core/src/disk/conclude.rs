@@ -140,7 +140,7 @@ impl Disk {
         }
     }
 
-    /// Returns a step that sets the watermark to the end of the recovered log, if it differs.
+    /// Returns a step that sets the watermark to the end of the recovered log, unless it is durably there.
     fn recover_watermark(&mut self, r: &Recovery, last: Zxid) -> Option<Vec<DiskOp>> {
         if self.health == Health::Damaged || r.refusal.is_some() {
             return None;
@@ -149,7 +149,8 @@ impl Disk {
         let (file, offset, sum) = r.scan.as_ref().map_or((Zxid::ZERO, 0, 0), |scan| scan.end);
         let known = r.mark.map(|slot| slot.mark);
         let mark = Mark { file, zxid: last, offset, sum, committed: known.unwrap_or_default().committed };
-        (known != Some(mark) || r.origin == Origin::Reset).then(|| self.mark.lower(mark))
+        let may_be_lost = r.mark.is_some_and(|slot| slot.is_first());
+        (known != Some(mark) || may_be_lost || r.origin == Origin::Reset).then(|| self.mark.lower(mark))
     }
 
     /// Returns the steps that must be durable before the result of recovery is reported.

@@ -68,6 +68,13 @@ pub(super) struct Slot {
     pub(super) mark: Mark,
 }
 
+impl Slot {
+    /// Returns whether this is the file's first write, which a process that was killed may not have synced.
+    pub(super) const fn is_first(&self) -> bool {
+        self.seq == 1
+    }
+}
+
 fn decode(place: usize, slot: &[u8]) -> Option<Slot> {
     let mut r = unframe(MAGIC, slot.get(..LEN)?)?;
     let seq = r.i64().ok()?;

@@ -78,7 +78,11 @@ fn check_timeouts(world: &World<'_>, n: usize, event: &Event, findings: &mut Fin
         // Without reconfiguration, only a leader transfer ends an election in the step that starts it.
         Event::Elected { leader, took_ms: 0 } if !world.spec.topology.reconfig => {
             let Some(next) = world.nodes.iter().find(|node| node.identity as i64 + 1 == leader.0) else { return };
-            let Some(transfer) = world.leadership.transfer_at else { return };
+            // A server that was paused may act on an earlier transfer.
+            let own = world.nodes[n].server().map(|peer| peer.history_status().current_epoch);
+            let Some((transfer, _)) = world.leadership.transfer_at.filter(|(_, epoch)| own == Some(*epoch)) else {
+                return;
+            };
             if next.paused && next.paused_at + DETECTABLE_PAUSE_TICKS * tick < transfer && world.now < transfer + tick {
                 let lacks = format!(
                     "that server had been paused for {} ms when the leader transfer began",

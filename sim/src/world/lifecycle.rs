@@ -172,7 +172,7 @@ impl World<'_> {
             (false, false) => AdminCommand::HandOver(Some(peer.config().sid)),
         };
         if leads {
-            self.leadership.transfer_at = Some(self.now);
+            self.leadership.transfer_at = Some((self.now, peer.epoch()));
         }
         self.nodes[n].is_stopping |= stop;
         self.step(n, Input::Admin(command));

@@ -326,6 +326,7 @@ impl Shadow {
             (DiskOp::ReadRange(file, at, length), Ok(DiskReply::Data(bytes))) => {
                 self.purge.read(scene, file, [*at, *length], bytes)
             }
+            (DiskOp::Evict(file), Ok(_)) => self.purge.has_other_reads |= formats::snapshot_zxid(&file.name).is_some(),
             (_, Ok(_)) => self.mark.is_dirty |= self.log.succeeded(ticket),
             (DiskOp::Unlink(_) | DiskOp::Preserve { .. } | DiskOp::List(_), Err(DiskError::NotFound)) => {}
             (_, Err(_)) => {

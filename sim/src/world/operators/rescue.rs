@@ -11,7 +11,6 @@ use crate::check::case::Case;
 use crate::check::observe::Down;
 use crate::spec::Fault;
 use crate::world::World;
-use crate::world::node::Node;
 
 /// A restart of the kept server ends the effect of a resolution.
 const MAX_RESOLUTIONS: u32 = 3;
@@ -77,8 +76,12 @@ impl World<'_> {
             return false;
         };
         self.operators.rescuer.resolutions += 1;
-        let is_doubtful = |node: &Node| node.server().is_some_and(|it| it.history_status().health == Health::Doubtful);
-        if self.nodes.iter().any(is_doubtful) {
+        // An interrupted sync can leave a server Damaged on a disk without a fault.
+        let is_set_aside = |n: usize| match self.nodes[n].server().map(|it| it.history_status().health) {
+            Some(Health::Damaged) => !self.has_damaged_disk(n),
+            health => health == Some(Health::Doubtful),
+        };
+        if (0..self.nodes.len()).any(is_set_aside) {
             self.suspend_checks("an operator's resolution sets a copy aside");
         }
         self.journal.note_of(n, format_args!("an operator runs members resolve, and keeps this history"));

@@ -21,8 +21,8 @@ pub(super) struct Purge {
     /// Whether any operation on the bulk lane has failed, and whether one was an fsync of the snapshots' directory.
     has_failed: bool,
     may_have_unlisted_snapshot: bool,
-    /// Whether the server has read snapshots for another purpose than a purge.
-    has_other_reads: bool,
+    /// Whether the server has read snapshots for another purpose than a purge. Such a pass begins with an eviction.
+    pub(super) has_other_reads: bool,
     /// Whether a sync has removed a snapshot. A later one with its zxid is then wrongly listed in `verified`.
     has_abandoned_snapshot: bool,
     /// The least zxid from which the state record may still promise the log.
@@ -33,8 +33,6 @@ impl Purge {
     pub(super) fn read(&mut self, scene: &Scene<'_>, file: &FileName, [at, length]: [u64; 2], bytes: &[u8]) {
         let Some(zxid) = formats::snapshot_zxid(&file.name) else { return };
         let contents = scene.disk.bytes(file).unwrap_or_default();
-        // A pass begins with an empty read.
-        self.has_other_reads |= length == 0;
         // A check reads a single byte, and so may a purge that has read all the others.
         if length <= 1 && !(length == 1 && self.read_but_last_byte.contains(&zxid)) {
             return;
