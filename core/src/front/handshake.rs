@@ -151,10 +151,16 @@ impl Front {
             self.drop_conn(slot, CloseReason::Refused("a read-only server cannot resume a global session"), ctx);
             return false;
         }
-        // Other members may be preparing a rollback that this one has not heard of.
+        // Other members may be preparing a rollback that this one has not heard of. Nor may it have heard of the
+        // session, unless it is the leader or has created it.
         let is_derived = request.password == Some(&derived_password(session));
-        if !has_password && is_derived && ctx.tree.sessions().contains_key(&session) {
-            self.drop_conn(slot, CloseReason::Refused("the client has the derived password of a live session"), ctx);
+        let may_lag = self.is_learner() && session.server_byte() != ctx.cfg.sid.0 & 0xff;
+        if !has_password && is_derived && (may_lag || ctx.tree.sessions().contains_key(&session)) {
+            self.drop_conn(
+                slot,
+                CloseReason::Refused("the client has a derived password, and its session may live"),
+                ctx,
+            );
             return false;
         }
         if !has_password {

@@ -291,7 +291,8 @@ impl Backup {
     fn check_failure(&mut self, error: &Error) -> Checked {
         match error.kind {
             ErrorKind::Diverged => {
-                fails("refuses a server", "committed histories cannot diverge within the fault model")
+                let what = format!("refuses a server ({})", error.message);
+                fails(&what, "committed histories cannot diverge within the fault model")
             }
             ErrorKind::NotABackup => fails("refuses its own destination", &*error.message),
             ErrorKind::Damaged if !self.store.has_lost_file() => {

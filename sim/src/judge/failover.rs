@@ -246,7 +246,13 @@ impl Failover {
         }
         let now = own_ms(world, n);
         let held = now - *server.unserved_since.get_or_insert(now);
-        let (timing, stuck) = (&peer.config().timing, held.min(now - server.active_at));
+        // No other server can serve without the only voter.
+        let (timing, members) = (&peer.config().timing, peer.config().ensemble.as_ref());
+        let is_alone = members.is_some_and(|members| is_quorum_of(members, |voter| voter == peer.config().sid));
+        if is_alone && held <= longest_hold(timing) {
+            server.active_at = now;
+        }
+        let stuck = held.min(now - server.active_at);
         let is_overdue = |session: SessionId, timeout_ms: Millis, is_local: bool| {
             // Its session must survive a move for as long as ZooKeeper would have waited.
             let logged_ms = peer.tree().sessions().get(&session).map_or(0, |ms| (*ms).into());

@@ -164,10 +164,13 @@ impl Server {
         let is_local = || peer.front().local_sessions().iter().any(|(_, sessions)| sessions.contains(&session));
         let has_password = request.password.is_some_and(|password| peer.accepts_password(session, password));
         let is_derived = request.password == Some(&derived_password(session));
+        let is_learner = matches!(peer.role(), Role::Following | Role::Observing);
+        let may_live = peer.tree().sessions().contains_key(&session)
+            || (is_learner && session.server_byte() != peer.config().sid.0 & 0xff);
         let verdict = match session {
             SessionId::NONE => return hello(Verdict::Proceed, false),
             _ if is_read_only && (!has_password || peer.tree().sessions().contains_key(&session)) => Verdict::Refuse,
-            _ if !has_password && is_derived && peer.tree().sessions().contains_key(&session) => Verdict::Refuse,
+            _ if !has_password && is_derived && may_live => Verdict::Refuse,
             _ if !has_password => Verdict::WrongPassword,
             _ if is_read_only && !is_local() => Verdict::Refuse,
             _ => Verdict::Proceed,
