@@ -123,7 +123,7 @@ it('works beside a ZooKeeper member that leads', async (test) => {
     await shows(page, '#toast', 'Deleted /a');
     await page.keyboard.press('1');
     await shows(page, '.answer', '3/3 voters in sync');
-    await shows(page, '#s-3', /leading.*3\.9\.6/);
+    await shows(page, '#s-3', /leading.*3\.10\.0/);
   });
 });
 

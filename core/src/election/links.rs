@@ -114,7 +114,9 @@ struct Remote {
     has_own_quorum: bool,
     /// The last connection that went to an address which the name service had not confirmed.
     remembered: Option<LinkId>,
-    /// Whether the server shared no address with this one when it last spoke on another kind of connection.
+    /// Whether this server last called such an address, and has not heard the expected server since.
+    is_unproved: bool,
+    /// Whether the server shared no address with this one when it last spoke without that doubt.
     was_apart: bool,
     /// When the server last said that it waits for a leader.
     waiting_ms: Option<Millis>,
@@ -390,7 +392,9 @@ impl Links {
         // (docs/protocol/quorum.md 2.4).
         remote.dirty = ctx.own.round == 0;
         if !remote.dirty {
-            remote.undrained += text.send(link, &ctx.own, ctx.out);
+            let send =
+                if remote.is_unproved { NotificationEncoder::send_unversioned } else { NotificationEncoder::send };
+            remote.undrained += send(text, link, &ctx.own, ctx.out);
         }
     }
 
@@ -559,6 +563,7 @@ impl Links {
             self.drop_link(link, CloseReason::Done, ctx.out);
             return;
         }
+        self.remotes.get_mut(sid).into_iter().for_each(|remote| remote.is_unproved = remote.remembered == Some(link));
         // With authentication, the handshake has already been sent ahead of the SASL exchange.
         let sent = if self.logs_in { 0 } else { ctx.out.send_with(link, |buf| self.handshake().encode(buf)) };
         if sid > self.me {
@@ -655,7 +660,7 @@ impl Links {
                 let Some(len) = frame_len(buf)? else { return Ok(0) };
                 // A frame that is ignored counts as silence: after a corrupted length, every later frame may be one.
                 if let Some(n) = Notification::decode(&buf[4..len]).map_err(CloseReason::Undecodable)? {
-                    let relation = self.note_affiliation(sid, &n);
+                    let relation = self.note_affiliation(sid, &n, ctx);
                     if relation != Relation::Foreign {
                         deliver(sid, &Notification { config: n.config.filter(|_| relation.gives_members()), ..n });
                     }

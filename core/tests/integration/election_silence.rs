@@ -37,9 +37,11 @@ fn connection_with_only_invalid_frames_is_replaced() {
     assert!(is_closed_after_frame(9));
 }
 
-/// Returns whether server 2 takes the vote of a server with these members that answers at the address of server 1.
-fn counts_vote(is_remembered: bool, theirs: &str) -> bool {
-    let members = Configuration::new(Ensemble::read("server.1=a:1:2\nserver.2=b:1:2").expect("members"));
+/// Lets a server with these members answer at the address of server 1. Returns whether server 2 takes its vote, and
+/// whether it tells it the version of its own members.
+fn answer(is_remembered: bool, theirs: &str) -> (bool, bool) {
+    let own = Ensemble::read("server.1=a:1:2\nserver.2=b:1:2\nversion=7").expect("members");
+    let members = Configuration::new(own);
     let cfg = PeerConfig { sid: Sid(2), ensemble: Some(members.clone()), ..PeerConfig::default() };
     let (mut links, mut out, mut frame) = (Links::new(&cfg, members), Outbox::new(), Vec::new());
     let (state, vote) = (VoterState::Leading, Vote { leader: Sid(1), zxid: Zxid::ZERO, epoch: 0 });
@@ -51,12 +53,17 @@ fn counts_vote(is_remembered: bool, theirs: &str) -> bool {
     let opened = LinkEvent::Opened { port: Port::Election, remote: SocketAddr::from(([10, 0, 0, 1], 2)) };
     for event in is_remembered.then_some(LinkEvent::Remembered).into_iter().chain([opened, LinkEvent::Bytes(&frame)]) {
         links.on_link(link, event, ctx, &mut |_, _| counts = true);
+        links.on_link(link, LinkEvent::Drained(usize::MAX), ctx, &mut |_, _| {});
     }
-    counts
+    let tells = |action: &Action| matches!(action, Action::Send { payload, .. } if out.bytes_of(payload).ends_with(b"version=7"));
+    (counts, out.actions().iter().any(tells))
 }
 
 #[test]
 fn remembered_address_is_not_used_if_a_server_of_other_members_answers() {
     let (same, other) = ("server.1=a:1:2\nserver.2=b:1:2\nversion=0", "server.1=x:1:2\nserver.2=y:1:2\nversion=0");
-    assert_eq!([counts_vote(true, same), counts_vote(false, other), counts_vote(true, other)], [true, true, false]);
+    assert_eq!(
+        [answer(true, same), answer(false, other), answer(true, other)],
+        [(true, true), (true, true), (false, false)]
+    );
 }

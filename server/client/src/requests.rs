@@ -2,6 +2,7 @@
 
 use quorate_core::client::watches::WatchKind;
 use quorate_core::error::ErrorCode;
+use quorate_core::ids::Zxid;
 use quorate_core::jute::JStr;
 use quorate_core::wire::client::{Create, MultiResult, Request, Response, virtual_znodes};
 use quorate_core::wire::records::{Acl, Id, Stat, op, perm};
@@ -121,11 +122,12 @@ impl Client {
     /// Returns the text of the ensemble's configuration, with the client ports that `--join` does not publish.
     pub fn members(&self) -> Result<Option<Vec<u8>>> {
         let root = self.at_root();
-        let found = match root.get(virtual_znodes::MEMBERS, false) {
-            Err(Error::Refused(ErrorCode::NoNode)) => root.get("/zookeeper/config", false),
-            found => found,
-        };
-        found.map(|(text, _)| text)
+        match root.get(virtual_znodes::MEMBERS, false) {
+            // Any client can store a znode of that name.
+            Ok((text, stat)) if stat.czxid == Zxid::ZERO => Ok(text),
+            Ok(_) | Err(Error::Refused(_)) => root.get("/zookeeper/config", false).map(|(text, _)| text),
+            Err(error) => Err(error),
+        }
     }
 
     /// Returns the stat of a znode, or `None` if it does not exist (`exists`).

@@ -39,6 +39,8 @@ pub(super) fn config(shell: &mut Shell, words: &ParsedArgs) -> Outcome {
         servers: Vec<Server<'a>>,
     }
     let (data, stat) = shell.client.at_root().get(CONFIG, words.has("w")).at(CONFIG)?;
+    let names_ports = words.has("c") || shell.is_json(words);
+    let data = if names_ports { shell.client.members().at(CONFIG)? } else { data };
     let text = data.map_or_else(|| "null".to_owned(), |data| String::from_utf8_lossy(&data).into_owned());
     let entries = entries(&text);
     let version = entries.iter().find(|(key, _)| *key == "version").map(|(_, version)| *version);

@@ -312,5 +312,10 @@ fn the_configuration_follows_a_new_client_port() {
     let published = String::from_utf8(published.unwrap()).unwrap();
     assert!(published.matches(":participant\n").count() == 2 && !published.contains(';'), "{published}");
     assert_eq!(published.len(), stat.data_length as usize);
+    for path in ["/zookeeper/quorate", "/zookeeper/quorate/members"] {
+        let forged = || client.create(path, Some(b"forged"), vec![Acl::world(perm::ALL)], CreateMode::default());
+        wait_until("the stored znode", || forged().is_ok());
+    }
+    assert_eq!(client.members().unwrap(), Some(published.into_bytes()));
     eventually("the new port to serve", || crate::support::server_mode(localhost(port)));
 }

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{LinkState, Links, Remote};
+use super::{Announcement, Ctx, LinkState, Links, NotificationEncoder, Remote};
 use crate::config::Ensemble;
 use crate::error::CloseReason;
 use crate::event::Outbox;
@@ -10,6 +10,15 @@ use crate::ids::{LinkId, Sid};
 use crate::lineage::{Greeting, Relation, Sighting};
 use crate::mutant::plant;
 use crate::wire::notification::{Affiliation, Notification, VoterState};
+
+impl NotificationEncoder {
+    /// Sends a notification whose members have version 0. The expected server recognises them, and no other adopts them.
+    pub(super) fn send_unversioned(&mut self, link: LinkId, own: &Announcement, out: &mut Outbox) -> usize {
+        let lines = self.config.split_inclusive(|byte| *byte == b'\n').filter(|line| !line.starts_with(b"version="));
+        let text: Vec<u8> = lines.flatten().chain(b"version=0").copied().collect();
+        out.send_with(link, |buf| Notification { config: Some(&text), ..self.notification(own) }.encode(buf))
+    }
+}
 
 impl Links {
     /// Sets this server's greeting, and tells the connected servers if it has changed.
@@ -37,13 +46,13 @@ impl Links {
     }
 
     /// Records what a notification shows about its sender's ensemble, and returns the relation to it.
-    pub(super) fn note_affiliation(&mut self, sid: Sid, n: &Notification<'_>) -> Relation {
+    pub(super) fn note_affiliation(&mut self, sid: Sid, n: &Notification<'_>, ctx: &mut Ctx<'_>) -> Relation {
         let text = n.config.filter(|text| **text != self.text.config[..]);
         let theirs = text.and_then(|text| Ensemble::read(core::str::from_utf8(text).ok()?));
         let has_own_quorum = |theirs: &Ensemble| theirs.bypasses(sid, self.ensemble.voters());
         let is_apart = theirs.as_ref().is_some_and(|theirs| !self.ensemble.shares_a_member_with(theirs));
         let remote = self.remotes.or_default(sid);
-        if remote.remembered != remote.channel {
+        if !remote.is_unproved {
             remote.was_apart = is_apart;
         }
         remote.has_own_quorum = theirs.as_ref().is_some_and(has_own_quorum);
@@ -53,7 +62,11 @@ impl Links {
             is_unexpected: is_apart && !remote.was_apart,
             has_older_members: theirs.is_some_and(|theirs| theirs.version < self.ensemble.version),
         };
-        self.relation(sid)
+        let relation = self.relation(sid);
+        if relation != Relation::Foreign && core::mem::take(&mut self.remotes.or_default(sid).is_unproved) {
+            self.send(sid, ctx);
+        }
+        relation
     }
 
     pub(super) fn relation(&self, sid: Sid) -> Relation {
