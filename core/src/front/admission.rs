@@ -176,12 +176,12 @@ impl Front {
     }
 
     /// Returns the most bytes that should be read from a link at once. Many connections could otherwise exceed the
-    /// limit with one read each, before they are paused.
+    /// limit with one read each, before they are paused. And storing requests that must wait anyway would take the time
+    /// of those that need not.
     pub(crate) fn read_limit(&self, link: LinkId) -> usize {
-        if self.flow.input.is_ample() {
-            return usize::MAX;
-        }
-        self.slot(link).map_or(usize::MAX, |slot| self.flow.input.read_limit(&self.conns[slot].account))
+        let account = self.slot(link).map(|slot| &self.conns[slot].account);
+        let limited = account.filter(|account| !self.flow.input.is_ample() || account.wait().is_some());
+        limited.map_or(usize::MAX, |account| self.flow.input.read_limit(account))
     }
 
     /// Records how long the last fsync of the log took, in ms.

@@ -125,7 +125,7 @@ impl InputMemory {
         !self.needs_reservation(account)
     }
 
-    /// Returns the most bytes that should be read from a connection at once, unless memory is ample.
+    /// Returns the most bytes that should be read from a connection at once, unless it is read freely.
     pub(crate) const fn read_limit(&self, account: &Account) -> usize {
         account.reserved.saturating_sub(account.buffered.unparsed) + SMALL_INPUT_BYTES.get(self.knobs)
     }

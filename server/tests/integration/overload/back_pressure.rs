@@ -178,3 +178,18 @@ fn unread_events_are_bounded_in_total() {
     }
     assert!(s.closed.keys().eq([&stalled]), "{:?}", s.closed);
 }
+
+#[test]
+fn requests_behind_unread_output_are_taken_in_small_pieces() {
+    let (mut s, mut frames) = (server(), Vec::new());
+    let link = s.connect_stalled();
+    (1..=20_000).for_each(|xid| get("/large").encode(xid, &mut frames));
+    let mut unsent = &frames[..];
+    s.read_from(link, &mut unsent);
+    s.sleep(0);
+    for _ in 0..5 {
+        let before = unsent.len();
+        s.read_from(link, &mut unsent);
+        assert!((1..=SMALL_BYTES).contains(&(before - unsent.len())), "{} bytes", before - unsent.len());
+    }
+}
