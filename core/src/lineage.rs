@@ -207,6 +207,12 @@ impl Lineage {
         Some(if end.zxid.epoch() == zxid.epoch() { zxid.next() } else { Zxid::new(end.zxid.epoch(), 1) })
     }
 
+    /// Returns the zxid before the record with this payload, if that record begins an epoch of this history.
+    pub(crate) fn before_epoch(&self, zxid: Zxid, payload: &[u8]) -> Option<Zxid> {
+        let [before, end] = self.ends.array_windows().find(|[_, end]| end.zxid.epoch() == zxid.epoch())?;
+        (end.origin == Some(checksum(payload))).then_some(before.zxid)
+    }
+
     /// Returns whether this history is known to have passed `zxid` without containing it.
     #[must_use]
     pub fn excludes(&self, zxid: Zxid) -> bool {

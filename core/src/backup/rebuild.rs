@@ -271,9 +271,10 @@ impl Rebuild<'_> {
                 continue;
             };
             // The zxid that precedes this one in its history, as far as the file or the old manifest says.
-            let listed = || self.old.segments.iter().find(|segment| segment.file.name == name);
+            let listed = || Some(self.old.segments.iter().find(|segment| segment.file.name == name)?.after);
+            let of_lineage = || self.old.cursor.as_ref()?.lineage.before_epoch(record.zxid, &record.payload);
             let is_same_epoch = record.zxid.epoch() == end.epoch();
-            let before = if is_same_epoch { Some(end) } else { before.or_else(|| Some(listed()?.after)) };
+            let before = if is_same_epoch { Some(end) } else { before.or_else(listed).or_else(of_lineage) };
             let is_next = record.zxid.follows(end) && before.is_none_or(|before| before == end);
             let (Some(state), Some(chain), true) = (&mut self.end, self.catalog.chains.last_mut(), is_next) else {
                 skipped += usize::from(!has_mismatch);

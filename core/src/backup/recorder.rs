@@ -22,7 +22,7 @@ pub struct Cursor {
     pub zxid: Zxid,
     /// The tree digest after it, unless the servers write no digests.
     digest: Option<u64>,
-    lineage: Lineage,
+    pub(super) lineage: Lineage,
     /// The time of the last transaction, unless the backup ends with a snapshot.
     #[serde(default)]
     time: Option<Millis>,

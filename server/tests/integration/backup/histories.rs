@@ -322,3 +322,30 @@ fn every_run_that_succeeds_restores() {
     }
     assert!(successes > 4 * SEEDS && gaps > SEEDS, "{successes} successes, {gaps} gaps");
 }
+
+/// Later writes can hide the missing ones from every digest.
+#[test]
+fn no_range_spans_a_lost_segment_when_the_indexes_are_lost_too() {
+    let mut rebuilt = 0;
+    for seed in 0..SEEDS {
+        let random = &mut Random(Gen::from_size_and_seed(100, seed));
+        let (mut server, store) = (Server::new(random), Memory::default());
+        for _ in 0..RUNS {
+            server.go_on(random);
+            run(&mut server, &store, random, Trouble::None);
+        }
+        let Ok(whole) = Contents::open(&store) else { continue };
+        let ends_epoch = |zxid| server.ends.iter().any(|end| end.zxid == zxid);
+        for lost in whole.catalog().segments.iter().filter(|segment| ends_epoch(segment.last)) {
+            let mut files = store.files.borrow().clone();
+            files.retain(|name, _| *name != lost.file.name && !name.starts_with("index."));
+            let rest = Contents::open(&Memory { files: files.into(), is_directory: false }).unwrap();
+            if rest.damage.is_some() {
+                rebuilt += 1;
+                let mut chains = rest.catalog().chains.iter();
+                assert!(chains.all(|it| lost.last <= it.first().zxid || it.last < lost.last), "seed {seed}: {lost:?}");
+            }
+        }
+    }
+    assert!(rebuilt > SEEDS / 2, "only {rebuilt} backups were rebuilt");
+}
