@@ -253,15 +253,18 @@ impl Election {
         plant!(self.fle.mutants(), ElectionCallsCross => self.links.forget_round_trips());
         let (own, me) = (self.links.words(), self.fle.me());
         let (reconfig, mutants, newer) = (self.reconfig, self.fle.mutants(), &mut self.newer_configs);
-        let mut ctx = Ctx { now, own: self.fle.announcement(), out };
+        let (mut ctx, kept) = (Ctx { now, own: self.fle.announcement(), out }, self.fle.circumstances.restricted_to);
         self.links.on_link(link, event, &mut ctx, &mut |sid, n: &Notification<'_>| {
             let source = if n.state == VoterState::Looking || n.vote.leader == me { sid } else { n.vote.leader };
+            // Other servers may still have the members of the history that this one has set aside.
+            let is_abandoned = kept.is_some_and(|kept| kept != sid);
             let mut address = None;
             if let Some(text) = n.config.filter(|text| reconfig && **text != own[..]) {
                 match candidates::parse_introduction(text) {
                     Some((candidate, at, text)) if candidate == n.vote.leader && *text == own[..] => {
                         address = Some(at.into())
                     }
+                    _ if is_abandoned => {}
                     Some((.., text)) => newer.record(&own, text, source, mutants),
                     None => newer.record(&own, text, source, mutants),
                 }

@@ -22,8 +22,8 @@ use crate::join::servers;
 use crate::lineage::offer::Source;
 use crate::lineage::{Identity, Relation};
 use crate::mutant::plant;
-use crate::peer::Peer;
 use crate::peer::membership::Fact;
+use crate::peer::{Peer, State};
 use answers::{Answer, List};
 
 /// Why a server with a readable disk takes no full part in elections.
@@ -286,8 +286,9 @@ impl Peer {
                 replica.history.rename(Identity::of_founding(now.wall_ms, self.listed_address.unwrap_or_default()));
                 replica.history.store_provenance(&replica.tree, &mut replica.disk, out);
             }
-        } else if self.replica.awaited_server().is_some() {
-            let had_other_members = self.doubt().is_some() || !self.bypassed().is_empty();
+        } else if let Some(kept) = self.replica.awaited_server() {
+            let lacks_kept = self.membership.active().is_some_and(|own| !own.is_voter(kept));
+            let had_other_members = lacks_kept || self.doubt().is_some() || !self.bypassed().is_empty();
             self.consent.rivals.clear();
             // The stored members were set aside with their history, and so was the version of any list.
             let own = self.membership.active().filter(|own| own.version > 0 && self.joining.is_none());
@@ -301,8 +302,14 @@ impl Peer {
     /// Returns whether the data of this server is known to be of another ensemble than that of a listed one.
     pub(super) fn meets_another_ensemble(&self) -> bool {
         let serves_another = |report: &Report| report.is_serving() && report.is_foreign_to(self.identity());
-        let mut listed = self.bypassed().into_iter().filter_map(|member| self.probes.report(member.sid));
+        // An answer is up to a round old, and its server may have taken this history since.
+        let apart = self.bypassed().into_iter().filter(|member| !self.has_synced(member.sid));
+        let mut listed = apart.filter_map(|member| self.probes.report(member.sid));
         !self.consent.rivals.is_empty() || listed.any(serves_another)
+    }
+
+    fn has_synced(&self, learner: Sid) -> bool {
+        matches!(&self.state, State::Leading(p) if p.zab.handlers.values().any(|h| h.sid == Some(learner) && h.synced()))
     }
 
     /// Returns the listed servers for which this one would wait after a restart, although it serves now.
