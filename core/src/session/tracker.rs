@@ -68,6 +68,9 @@ pub struct ExpiredSession {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct Session {
     timeout: i32,
+    /// The timeout of the latest resumption under this leader, or 0. The server that the client has left may still
+    /// report a shorter one.
+    granted: i32,
     last_active: Millis,
     /// The owning server. It is `None` after an election, until the first request or revalidation claims the session.
     owner: Option<Origin>,
@@ -144,7 +147,8 @@ impl SessionTracker {
         self.pause_detector.begin(now);
         plant!(self.mutants, TouchesLostWithLeader => let now = owner.map_or(now - Millis::from(timeout), |_| now));
         let is_inherited = owner.is_none();
-        self.sessions.insert(session, Session { timeout, last_active: now, owner, closing: false, is_inherited });
+        let known = Session { timeout, granted: 0, last_active: now, owner, closing: false, is_inherited };
+        self.sessions.insert(session, known);
         self.expiry.touch(now, session, timeout.into());
     }
 
@@ -188,9 +192,9 @@ impl SessionTracker {
             && !known.closing
         {
             known.last_active = now;
-            known.timeout = timeout;
+            known.timeout = timeout.max(known.granted);
             known.is_inherited = false;
-            self.expiry.touch(now, session, timeout.into());
+            self.expiry.touch(now, session, known.timeout.into());
         }
     }
 
@@ -225,7 +229,7 @@ impl SessionTracker {
         plant!(self.mutants, TouchWakesClosingSession =>
             self.sessions.entry(session).and_modify(|s| s.closing = false));
         let known = self.sessions.get_mut(&session).filter(|s| !s.closing);
-        let alive = known.map(|s| s.owner = Some(origin)).is_some();
+        let alive = known.map(|s| (s.owner, s.granted) = (Some(origin), timeout)).is_some();
         if alive {
             self.touch(now, session, timeout);
         } else {
@@ -417,6 +421,17 @@ mod tests {
         assert_eq!(run(&mut tracker, 6900), []);
         tracker.close(A);
         assert!(!tracker.goes_on(7000, A));
+    }
+
+    #[test]
+    fn only_a_resumption_shortens_the_timeout_of_an_earlier_one() {
+        let mut tracker = SessionTracker::new(1000);
+        tracker.add(0, A, 4000, Some(ONE));
+        assert!(tracker.revalidate(0, A, 40_000, TWO));
+        tracker.touch(0, A, 4000);
+        assert_eq!(tracker.buckets(), [(41_000, alloc::vec![A])]);
+        assert!(tracker.revalidate(0, A, 4000, ONE));
+        assert_eq!(tracker.buckets(), [(5000, alloc::vec![A])]);
     }
 
     #[test]

@@ -47,11 +47,13 @@ struct Session {
     owner: Owner,
     /// Whether the session's latest resumption was on another server.
     has_moved_away: bool,
+    /// The bounds of the timeout of that resumption, below which no other activity lowers it.
+    granted: (i32, i32),
 }
 
 impl Session {
     fn new(timeout: i32, owner: Owner, cx: &Context<'_, '_>) -> Self {
-        Self { timer: Timer::new(timeout, cx), owner, has_moved_away: false }
+        Self { timer: Timer::new(timeout, cx), owner, has_moved_away: false, granted: (0, 0) }
     }
 }
 
@@ -197,7 +199,8 @@ impl Leader {
 
     fn touched(&mut self, session: SessionId, timeout: i32, cx: &Context<'_, '_>) {
         if let Some(known) = self.live.get_mut(&session) {
-            known.timer = Timer::new(timeout, cx);
+            known.timer = Timer::new(timeout.max(known.granted.0), cx);
+            known.timer.may_touch(timeout.max(known.granted.1), cx);
         }
     }
 

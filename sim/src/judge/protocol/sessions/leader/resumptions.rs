@@ -100,7 +100,9 @@ impl Leader {
         known.has_moved_away = origin != Origin::leader(cx);
         if is_certain {
             (known.owner, known.timer) = (Owner::Known(origin), Timer::new(timeout, cx));
+            known.granted = (timeout, timeout);
         } else {
+            known.granted = (known.granted.0.min(timeout), known.granted.1.max(timeout));
             known.timer.may_touch(timeout, cx);
             if known.owner != Owner::Known(origin) {
                 known.owner = Owner::Unknown;
