@@ -56,7 +56,7 @@ impl Disk {
             Origin::Own => r.log_start = record.behind,
             // ZooKeeper may have truncated the log, or have been repaired by its leader.
             Origin::ZooKeeper => (self.state.ends, self.state.trust) = (EpochEnds::default(), Trust::Unknown),
-            Origin::Reset => self.forget_history(r, record, files),
+            Origin::Reset => self.forget_history(r),
             Origin::Unrecorded => {}
         }
         Ok(())
@@ -148,14 +148,14 @@ impl Disk {
         Ok(())
     }
 
-    /// Discards all that `record` and the watermark say about the history. The accepted epoch stays, because other
-    /// servers rely on it, and so do the session ids.
-    fn forget_history(&mut self, r: &mut Recovery, record: StateRecord, files: EpochFiles) {
+    /// Discards all that the state record and the watermark say about the history. The accepted epoch stays, because
+    /// other servers rely on it, and so do the session ids.
+    fn forget_history(&mut self, r: &mut Recovery) {
         r.untrusted = None;
         r.mark.iter_mut().for_each(|slot| slot.mark = Mark::default());
         r.current = None;
-        let accepted = files.accepted.at_least(record.accepted);
-        self.state = StateRecord { accepted, fresh: true, ids: record.ids, ..StateRecord::default() };
+        let StateRecord { accepted, ids, .. } = self.state;
+        self.state = StateRecord { accepted, fresh: true, ids, ..StateRecord::default() };
         let text = "version-2 was emptied and the file initialize exists, so this server starts without its history";
         self.late.push(DiskEvent::Warning(text.into()));
     }

@@ -231,16 +231,15 @@ fn cannot_leave(world: &World<'_>) -> Option<Violation> {
 /// all healed, and must recover without an operator from lost disks that are no quorum. A disk counts as lost until its
 /// server has stored the end of a sync.
 fn untrusted_quorum(world: &World<'_>) -> Option<String> {
-    let needs_lost_disks = |peer: &Peer| {
-        let is_unsynced = |it: &Peer| matches!(it.history_status().health, Health::Doubtful | Health::Damaged);
-        let has_lost = |node: &Node| node.ground_truth.wiped || node.server().is_some_and(is_unsynced);
-        let is_lost = |sid: Sid| world.nodes.get(sid.0 as usize - 1).is_some_and(has_lost);
-        Tally::of(peer.verifier(), is_lost).is_quorum_of_either(peer.verifier())
-    };
-    // A damaged voter counts for nothing, so one of two stops the ensemble.
+    let is_unsynced = |it: &Peer| matches!(it.history_status().health, Health::Doubtful | Health::Damaged);
+    let has_lost = |node: &Node| node.ground_truth.wiped || node.server().is_some_and(is_unsynced);
+    let is_lost = |sid: Sid| world.nodes.get(sid.0 as usize - 1).is_some_and(has_lost);
+    let needs_lost_disks = |peer: &Peer| Tally::of(peer.verifier(), is_lost).is_quorum_of_either(peer.verifier());
+    // A damaged voter counts for nothing, so one of two stops the ensemble, even if the two are only proposed.
     let has_damage =
         world.nodes.iter().filter_map(Node::server).any(|it| it.history_status().health == Health::Damaged);
-    let is_blocked = |peer: &Peer| has_damage && peer.verifier().voters().len().is_multiple_of(2);
+    let is_blocked =
+        |peer: &Peer| has_damage && !Tally::of(peer.verifier(), |sid| !is_lost(sid)).is_quorum(peer.verifier());
     let needs_operator = |node: &Node| {
         node.ground_truth.corrupt || node.server().is_some_and(|it| needs_lost_disks(it) || is_blocked(it))
     };

@@ -271,6 +271,7 @@ impl Metadata {
         let is_reset = !has_history && image.has(Dir::Base, "initialize");
         let is_emptied = is_reset && record.is_some_and(|r| had_files(r) || is_marked);
         if is_emptied {
+            is_untrusted = false;
             (state, current) = (State { accepted, ids: state.ids, is_fresh: true, ..State::default() }, Some(0));
             mark = mark.map(|mark| Mark { place: Place::default(), committed: Zxid::ZERO, ..mark });
         }
