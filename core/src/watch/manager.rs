@@ -3,6 +3,7 @@
 mod invariants;
 
 use alloc::collections::BTreeMap;
+use alloc::collections::btree_map::Entry;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
@@ -13,9 +14,6 @@ use crate::mutant::{Mutants, plant};
 use crate::watch::mode::{Modes, WatchMode, WatcherType};
 use crate::watch::table::{NIL, Table, Watch};
 use crate::wire::client::{EventKind, NodeChange};
-
-/// The memory of a [`Lasting`], in bytes.
-const LASTING_BYTES: usize = 24;
 
 /// The persistent and recursive watches on one path.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -49,7 +47,7 @@ pub struct Fired {
 pub struct WatchManager {
     #[serde(deserialize_with = "indexed")]
     pub(super) table: Table,
-    /// By the slot of the path.
+    /// By the slot of the path, and only once an event has found a crowd there.
     lasting: BTreeMap<u32, Lasting>,
     /// The number of recursive watches. While it is zero, firing an event skips the lookup of ancestors.
     recursive: usize,
@@ -152,8 +150,8 @@ impl WatchManager {
 
     /// Returns the approximate memory of all watches, in bytes.
     #[must_use]
-    pub fn bytes(&self) -> usize {
-        self.table.bytes + self.lasting.len() * LASTING_BYTES
+    pub const fn bytes(&self) -> usize {
+        self.table.bytes
     }
 
     /// Returns that, and the memory that removed watches have left in the table.
@@ -199,7 +197,7 @@ impl WatchManager {
     }
 
     /// Sets `fired` to who must be notified of a change, and removes the one-shot watches that it triggers. The
-    /// lasting watches on a path with more than `crowd` of them take constant time.
+    /// lasting watches on a path with more than `crowd` of them take constant time from its second event on.
     ///
     /// The order is deterministic. First come the watchers of the path in registration order, then the recursive
     /// watchers of its ancestors, nearest first. For a deletion, connections with only a child watch on the path come
@@ -245,6 +243,13 @@ impl WatchManager {
     /// Appends the connections that watch this path with one of `modes` and have not been notified of the current event
     /// yet.
     fn collect_watchers(&mut self, path: u32, crowd: usize, mut modes: Modes, fired: &mut Fired) {
+        if let Entry::Vacant(entry) = self.lasting.entry(path) {
+            let count = |mode| self.table.on_path(path).filter(|watch| watch.modes.has(mode)).count() as u32;
+            if count(Modes::LASTING) as usize > crowd {
+                let [persistent, recursive] = [Modes::PERSISTENT, Modes::RECURSIVE].map(count);
+                entry.insert(Lasting { persistent, recursive, one_shot: Modes::ONE_SHOT });
+            }
+        }
         if let Some(all) = self.lasting.get(&path).filter(|all| (all.persistent + all.recursive) as usize > crowd) {
             let count = |mode, count: u32| if modes.has(mode) { count as usize } else { 0 };
             let members = count(Modes::PERSISTENT, all.persistent) + count(Modes::RECURSIVE, all.recursive);
@@ -302,23 +307,16 @@ impl WatchManager {
         count(&mut self.child_watches, Modes::CHILD_TABLE);
         count(&mut self.recursive, Modes::RECURSIVE);
         let Watch { path, conn, .. } = self.table.watches[at as usize];
-        if old.with(modes).has(Modes::LASTING) {
-            let recount = |number: u32, of: Modes| number + u32::from(modes.has(of)) - u32::from(old.has(of));
-            let conn = &mut self.table.conns[conn as usize];
-            conn.lasting = recount(conn.lasting, Modes::LASTING);
-            let unknown = Lasting { persistent: 0, recursive: 0, one_shot: Modes::ONE_SHOT };
-            let lasting = self.lasting.entry(path).or_insert(unknown);
+        let recount = |number: u32, of: Modes| number + u32::from(modes.has(of)) - u32::from(old.has(of));
+        let conn = &mut self.table.conns[conn as usize];
+        conn.lasting = recount(conn.lasting, Modes::LASTING);
+        if let Some(lasting) = self.lasting.get_mut(&path) {
             lasting.persistent = recount(lasting.persistent, Modes::PERSISTENT);
             lasting.recursive = recount(lasting.recursive, Modes::RECURSIVE);
+            lasting.one_shot = lasting.one_shot.with(modes.without(old).without(Modes::LASTING));
             if lasting.persistent + lasting.recursive == 0 {
                 self.lasting.remove(&path);
             }
-        }
-        let added = modes.without(old).without(Modes::LASTING);
-        if !added.is_empty()
-            && let Some(lasting) = self.lasting.get_mut(&path)
-        {
-            lasting.one_shot = lasting.one_shot.with(added);
         }
         if modes.is_empty() {
             self.table.remove(at);

@@ -1,6 +1,6 @@
 //! The self-check of the watch manager.
 
-use super::WatchManager;
+use super::{Lasting, WatchManager};
 use crate::ids::LinkId;
 use crate::invariant::{Checked, invariant};
 use crate::watch::mode::Modes;
@@ -13,12 +13,11 @@ impl WatchManager {
         invariant!(count(Modes::DATA_TABLE) == self.data_watches, "the number of data watches equals a recount");
         invariant!(count(Modes::CHILD_TABLE) == self.child_watches, "the number of child watches equals a recount");
         invariant!(count(Modes::RECURSIVE) == self.recursive, "the number of recursive watches equals a recount");
-        for (at, _) in self.table.paths.iter() {
-            let count = |modes| self.table.on_path(at as u32).filter(|watch| watch.modes.has(modes)).count() as u32;
-            let (counts, unknown) = self.lasting.get(&(at as u32)).map_or(([0, 0], Modes::default()), |lasting| {
-                ([lasting.persistent, lasting.recursive], Modes::ONE_SHOT.without(lasting.one_shot))
-            });
-            invariant!(counts == [Modes::PERSISTENT, Modes::RECURSIVE].map(count), "lasting watches are counted");
+        for (at, Lasting { persistent, recursive, one_shot }) in &self.lasting {
+            let count = |modes| self.table.on_path(*at).filter(|watch| watch.modes.has(modes)).count() as u32;
+            let counts = [Modes::PERSISTENT, Modes::RECURSIVE].map(count);
+            invariant!(counts == [*persistent, *recursive], "lasting watches are counted");
+            let unknown = Modes::ONE_SHOT.without(*one_shot);
             invariant!(count(unknown) == 0, "the one-shot watches beside lasting ones are known");
         }
         for (_, conn) in self.table.conns.iter() {
